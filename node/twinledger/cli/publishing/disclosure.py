@@ -12,7 +12,6 @@ from twinledger.ledger.untrusted import legible_quote
 from twinledger.portal.public.choosing import PublishedValue, Reach
 from twinledger.portal.public.content import VALUES_OF_PART_MAX
 from twinledger.portal.public.settings import PartRelationship, Publication, PublicSettings
-from twinledger.portal.public.words import HEADLINE_VALUES
 from twinledger.proofs.wording.phrases import plural
 
 _IN_EVERY_PROOF: Final = (
@@ -75,7 +74,10 @@ def _ended(previous: Publication | None, new: Publication) -> list[str]:
         return []
     ended = [each for each in previous.values if each not in new.values]
     ended += [parts_text(each) for each in previous.parts if each not in new.parts]
-    return [f"No longer public: {', '.join(ended)}."] if ended else []
+    lines = [f"No longer public: {', '.join(ended)}."] if ended else []
+    if unmarked := sorted({it.key for it in previous.conditions if not new.normal_values(it.key)}):
+        lines.append(f"No longer marked as the condition: {', '.join(unmarked)}.")
+    return lines
 
 
 def _has_series(publication: Publication) -> bool:
@@ -83,16 +85,14 @@ def _has_series(publication: Publication) -> bool:
 
 
 def _order_notes(publication: Publication) -> list[str]:
-    """Returns what a buyer may overlook because of the order of the values."""
-    paths = [path_name(key.partition("/")[2]) for key in publication.values]
-    if len(paths) <= HEADLINE_VALUES:
-        return []
-    first = ", ".join(paths[:HEADLINE_VALUES])
-    headline = (
-        f"The headline has only the first {HEADLINE_VALUES} values ({first}), skipping lists and"
-        " long texts. Name first what a buyer must not overlook, such as a recall."
-    )
-    notes = [headline]
+    """Returns which values are the condition, and which a list of parts leaves out."""
+    ordered = sorted(publication.values, key=lambda key: not publication.normal_values(key))
+    paths = [path_name(key.partition("/")[2]) for key in ordered]
+    notes = [
+        f"The page shows {path} first, and as trouble unless it is {' or '.join(normal)}."
+        for key, path in zip(ordered, paths, strict=True)
+        if (normal := [*map(legible_quote, publication.normal_values(key))])
+    ]
     if rest := ", ".join(paths[VALUES_OF_PART_MAX:]):
         notes.append(f"Where such a twin is listed as a part, these are left out: {rest}.")
     return notes

@@ -6,7 +6,12 @@ import click
 
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.publishing import bought, disclosure
-from twinledger.cli.publishing.shared import content_options, require_room, yes_option
+from twinledger.cli.publishing.shared import (
+    content_options,
+    require_room,
+    with_conditions,
+    yes_option,
+)
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json
@@ -35,6 +40,7 @@ twinledger publish labels
 def labels(
     model: str | None,
     values: list[str],
+    conditions: tuple[str, ...],
     parts: list[str],
     incoming_parts: list[str],
     yes: bool,
@@ -47,7 +53,7 @@ def labels(
     This needs an admin's key, and no mirror. Without MODEL, it lists what you have chosen. To end
     it, use `publish withdraw --labels`.
     """
-    if bool(model) != bool(values or parts or incoming_parts):
+    if bool(model) != bool(values or conditions or parts or incoming_parts):
         raise click.UsageError("give a MODEL with --values; or neither, to list your choice")
     if not model:
         choice = connection.run_up_to_date(bought.read_choice).choice
@@ -61,6 +67,7 @@ def labels(
         return bought.company_of(ledger), await bought.read_choice(ledger), chosen
 
     company, stored, chosen = connection.run_up_to_date(read)
+    chosen = with_conditions(chosen, conditions)
     own = _own_settings(connection, files, company)
     withdrawn = stored.choice.withdrawn.union(own.withdrawn if own else ())
     new = stored.choice.publishing(chosen).changed(withdrawn=withdrawn)

@@ -10,7 +10,13 @@ from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.publishing import disclosure
 from twinledger.cli.publishing.former_labels import choice_json, choice_lines, labels
 from twinledger.cli.publishing.preview import preview
-from twinledger.cli.publishing.shared import content_options, report, require_room, yes_option
+from twinledger.cli.publishing.shared import (
+    content_options,
+    report,
+    require_room,
+    with_conditions,
+    yes_option,
+)
 from twinledger.cli.publishing.site import Site, address_warnings
 from twinledger.cli.publishing.withdrawing import withdraw
 from twinledger.cli.shell.connection import Connection
@@ -60,6 +66,7 @@ publish.add_command(withdraw)
 def add(
     model: str,
     values: list[str],
+    conditions: tuple[str, ...],
     parts: list[str],
     incoming_parts: list[str],
     yes: bool,
@@ -76,7 +83,7 @@ def add(
     old = site.stored_or_new()
     with site.reader() as mirror:
         chosen = mirror.ask(choosing.choose, model, values, parts, incoming_parts)
-        new = old.publishing(chosen)
+        new = old.publishing(with_conditions(chosen, conditions))
         reach = mirror.ask(choosing.reach, new, chosen)
     lines = disclosure.announcement(reach, old, new)
     disclosure.confirm([] if yes and wants_json() else lines, "Publish?", yes=yes)

@@ -65,7 +65,10 @@ def _print_blank(address: str, blank: Blank, reason: str) -> None:
 def _rows(twin: PublicTwin, relationship: str | None) -> list[tuple[str | None, ...]]:
     words = Words(twin)
     cells = [
-        (words.label(it.key), MISSING.get(it.status) or str(words.text(it.key, it.value)))
+        (
+            words.label(it.key) + " (needs attention)" * it.is_trouble,
+            MISSING.get(it.status) or str(words.text(it.key, it.value)),
+        )
         for it in twin.values
     ]
     return [(twin.record.twin_id, relationship, *each) for each in cells or [("-", "-")]]

@@ -14,8 +14,17 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
+from twinledger.ledger.escapes import escape_path
+from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.typed_names import split_names
-from twinledger.portal.public.settings import PARTS_MAX, VALUES_MAX, PublicSettings
+from twinledger.portal.public.settings import (
+    NORMAL_MAX,
+    PARTS_MAX,
+    VALUES_MAX,
+    Condition,
+    Publication,
+    PublicSettings,
+)
 
 yes_option = click.option("--yes", is_flag=True, help="Do not ask before it takes effect.")
 
@@ -25,7 +34,7 @@ def _names(_ctx: click.Context, _option: click.Parameter, texts: Sequence[str]) 
 
 
 def content_options(command: Command) -> Command:
-    """Adds `--values`, `--parts` and `--incoming-parts`."""
+    """Adds `--values`, `--condition`, `--parts` and `--incoming-parts`."""
     options = (
         click.option(
             "--values",
@@ -33,7 +42,15 @@ def content_options(command: Command) -> Command:
             callback=_names,
             metavar="A,B",
             help="The reported properties to show, and series for their newest sample. The most"
-            " important first: the headline has only three.",
+            " important first.",
+        ),
+        click.option(
+            "--condition",
+            "conditions",
+            multiple=True,
+            metavar="NAME=NORMAL",
+            help="One of the values says how the product is, as in recall=false. The page shows it"
+            " first, and as trouble unless it is NORMAL. Repeat it for several.",
         ),
         click.option(
             "--parts",
@@ -61,6 +78,22 @@ def require_room(values: Sequence[str], parts: Sequence[str]) -> None:
         raise click.UsageError(
             f"a page has at most {VALUES_MAX} values and {PARTS_MAX} relationships"
         )
+
+
+def with_conditions(publication: Publication, typed: Sequence[str]) -> Publication:
+    """Returns a publication with the texts of `--condition`, or raises a usage error."""
+    conditions = []
+    for text in typed:
+        name, _, normal = text.partition("=")
+        path = escape_path(name)
+        keys = [key for key in publication.values if path in (key, key.partition("/")[2])]
+        if len(keys) != 1 or not 0 < len(normal) <= NORMAL_MAX or len(typed) > VALUES_MAX:
+            raise click.UsageError(
+                f"--condition {excerpt(text)}: name one of the --values and its normal value,"
+                " as in recall=false"
+            )
+        conditions.append(Condition(key=keys[0], normal=normal))
+    return publication.model_copy(update={"conditions": tuple(conditions)})
 
 
 def report(

@@ -5,12 +5,14 @@ hold properties, which nobody can choose to publish. Such a part is listed, but 
 
 The company that printed a label decides whether its page exists. The twin's present owner decides
 what the page shows. If that is nothing, as after a sale or a migration, the page is `Blank`.
+
+A page's condition comes from its published values and the texts of rules, never from an alarm.
 """
 
 import html
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Final
 
@@ -20,9 +22,10 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import value_to_json
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.names import TwinId, is_rule_version
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.rules import definitions
 from twinledger.mirror.reading.sql.bindings import keys_of_twin
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public.label_choice import choice_of
@@ -36,6 +39,8 @@ from twinledger.twins import state_kinds
 from twinledger.twins.models.describing import Part
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import Origin, Property, Series, TwinRecord, relationship_properties
+from twinledger.twins.rules.binding import binding_rules
+from twinledger.twins.rules.definitions import ALARMS, Definition
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1.model_pb2 import Model
 
@@ -73,6 +78,9 @@ class PublicValue:
         observed_at_us: The time of the sample, or the device's time if it stated one.
         origin: The last write to the leaf.
         leaf: The leaf that the proof discloses.
+        is_condition: Whether it says how the product is: the owner named it, or a rule sets it
+            together with an alarm.
+        is_trouble: Whether it is not as the owner calls normal; else whether such a rule wrote it.
     """
 
     key: str
@@ -81,6 +89,8 @@ class PublicValue:
     observed_at_us: int | None = None
     origin: Origin | None = None
     leaf: TwinLeaf | None = field(default=None, repr=False)
+    is_condition: bool = False
+    is_trouble: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,19 +236,33 @@ class _Reader:
         self, view: View, settings: PublicSettings, selection: Selection, owner: str
     ) -> None:
         self._view, self._settings, self._selection, self._owner = view, settings, selection, owner
+        self._definition_of = definitions(view)
         self.spent_bytes = 0
 
     def own_twin(self, record: TwinRecord, publication: Publication) -> PublicTwin:
         """Returns the page's twin. Each of its values has a row, even if it does not fit."""
         self.spent_bytes += sum(map(_row_bytes, publication.values))
-        values = []
+        values, set_with_alarms = [], self._set_with_alarms(record)
         for key in publication.values:
-            value = self._value(record.twin_id, key)
+            value = self._judged(self._value(record.twin_id, key), publication)
             if value.leaf and self.spent_bytes + _value_bytes(value) > BUDGET_BYTES:
-                value = PublicValue(key, Status.TOO_LARGE)
+                value = self._judged(PublicValue(key, Status.TOO_LARGE), publication)
             self.spent_bytes += _value_bytes(value)
-            values.append(value)
+            values.append(replace(value, is_condition=True) if key in set_with_alarms else value)
         return self._twin(record, values, 0)
+
+    def _set_with_alarms(self, record: TwinRecord) -> set[str]:
+        """Returns the keys that the twin's rules set when they raise an alarm."""
+        rules = map(self._definition_of, binding_rules(self._view.state, record))
+        return {key for each in rules for key in _marks(each)}
+
+    def _judged(self, value: PublicValue, publication: Publication) -> PublicValue:
+        if normal := publication.normal_values(value.key):
+            is_trouble = value.status is Status.RECORDED and not _is_among(value.value, normal)
+            return replace(value, is_condition=True, is_trouble=is_trouble)
+        rules = filter(is_rule_version, value.origin.authors if value.origin else ())
+        is_trouble = any(value.key in _marks(self._definition_of(each)) for each in rules)
+        return replace(value, is_condition=is_trouble, is_trouble=is_trouble)
 
     def parts(self, twin_id: TwinId, publication: Publication) -> Iterator[PublicPart]:
         """Yields the parts that have a page. Nothing betrays the others, not even their number."""
@@ -254,8 +278,9 @@ class _Reader:
                     yield PublicPart(self._part(record, of_part), relationship, leaf)
 
     def _part(self, record: TwinRecord, publication: Publication) -> PublicTwin:
-        keys = publication.values[:VALUES_OF_PART_MAX]
-        values = [self._value(record.twin_id, key) for key in keys]
+        ordered = sorted(publication.values, key=lambda key: not publication.normal_values(key))
+        keys = ordered[:VALUES_OF_PART_MAX]
+        values = [self._judged(self._value(record.twin_id, key), publication) for key in keys]
         self.spent_bytes += sum(map(_row_bytes, keys)) + sum(map(_value_bytes, values))
         return self._twin(record, values, len(publication.values) - len(keys))
 
@@ -307,6 +332,18 @@ class _Reader:
         return self._view.state.get(state_kinds.leaf_record_key(position, Code.CONFIG_INVALID))
 
 
+def _marks(rule: Definition) -> set[str]:
+    """Returns the keys that a rule sets to a constant while it raises an alarm."""
+    actions = rule.actions if rule.protectable(ALARMS) else ()
+    return {key for it in actions for key, node in it.assignments if node.name == "literal"}
+
+
+def _is_among(value: CanonicalValue, texts: list[str]) -> bool:
+    """Returns whether a value is one of some that were typed: `ok`, `false`, `0` or `0.0`."""
+    own = value if isinstance(value, str) else json.dumps(value_to_json(value)).removesuffix(".0")
+    return any(own in (each, each.removesuffix(".0")) for each in texts)
+
+
 def _row_bytes(key: str) -> int:
     return _ROW_BYTES + len(key)
 
@@ -316,4 +353,5 @@ def _value_bytes(value: PublicValue) -> int:
     if value.leaf is None:
         return 0
     text = html.escape(json.dumps(value_to_json(value.value), ensure_ascii=False)).encode()
-    return _LEAF_BYTES + len(value.key) + len(value.leaf.record) + len(text)
+    copies = 2 if value.is_condition else 1
+    return _LEAF_BYTES + len(value.key) + len(value.leaf.record) + copies * len(text)

@@ -80,6 +80,8 @@ def _twin(words: Words, settings: PublicSettings) -> dict[str, Any]:
 def _value(words: Words, value: PublicValue) -> dict[str, Any]:
     key = value.key
     fields = {"key": key, "label": words.label(key), "unit": words.unit(key) or None}
+    if value.is_condition:
+        fields |= {"condition": "trouble" if value.is_trouble else "stated"}
     if value.status is not Status.RECORDED:  # no `value` at all, since null is one
         return {**fields, "status": value.status.value, "text": MISSING[value.status]}
     return {

@@ -14,7 +14,6 @@ from itertools import groupby
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.ledger.names import TwinId, member_of
 from twinledger.portal.public.content import Blank, PublicPart, PublicValue, Status
@@ -30,6 +29,7 @@ from twinledger.portal.public.words import (
 )
 from twinledger.portal.web import verifier_page
 from twinledger.proofs.wording import phrases
+from twinledger.twins.records import Origin
 
 SCRIPT_PATH: Final = "/verify.js"
 _ROOT: Final = "../.."
@@ -49,6 +49,7 @@ POLICY: Final = (
 )
 """The page's Content-Security-Policy."""
 _ENTRIES_MAX: Final = 12
+_TROUBLED_PARTS_MAX: Final = 3
 _SPANS: Final = (("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
 
 
@@ -95,10 +96,15 @@ def render(edition: Edition, languages: tuple[str, ...]) -> str:
     """Returns a twin's page, with labels in the first of some languages that its model has."""
     words = Words(edition.content.twin, languages)
     twin_id = words.twin.record.twin_id
-    values = words.twin.values and _element("section.card", _values(words, with_origins=True))
-    own = _element("div", _header(edition, words), values or None, data_twin=twin_id)
+    twins = (words.twin, *(each.twin for each in edition.content.parts))
+    is_troubled = any(each.is_trouble for twin in twins for each in twin.values)
+    values = _element("section.card", _values(words), _origins(words))
+    condition = _condition(edition, words, is_troubled=is_troubled)
+    blocks = _header(edition, words), condition, values if words.twin.values else None
+    own = _element("div", *blocks, data_twin=twin_id)
+    marks = "Possibly out of date: " * edition.is_stale + "Needs attention: " * is_troubled
     return _whole(
-        ("Possibly out of date: " if edition.is_stale else "") + words.headline(),
+        marks + words.headline(),
         _staleness(edition),
         own,
         *_parts(edition, words),
@@ -120,11 +126,7 @@ def render_blank(blank: Blank) -> str:
     )
     footer = _element(
         "footer.note",
-        "Is it yours? An admin of your company chooses what this page shows: with ",
-        _element("code", Step.PUBLISH_LABELS.command()),
-        " if another company printed the label, and otherwise with ",
-        _element("code", Step.PUBLISH.command()),
-        ".",
+        "Is it yours? An admin of your company chooses what this page shows.",
     )
     return _whole(name, header, _take_over(blank.twin_id), footer, end=_script(_TAKE_OVER))
 
@@ -168,7 +170,7 @@ def _staleness(edition: Edition) -> _Html | None:
     age_us = edition.read_at_us - edition.current_at_us
     age = next(phrases.plural(age_us // us, name) for name, us in _SPANS if age_us >= us)
     return _element(
-        "p.warning",
+        "p.warning stale",
         _element("strong", f"This information is {age} old."),
         " This site is not up to date with the ledger, so any later change is missing here.",
         role="alert",
@@ -176,23 +178,60 @@ def _staleness(edition: Edition) -> _Html | None:
 
 
 def _header(edition: Edition, words: Words) -> _Html:
-    record, (kind, *facts) = words.twin.record, words.headline_phrases()
-    pieces = [_element("span.kind", kind.words)]
-    for fact in facts:
-        value = _marked(fact.key, fact.text) if fact.text else None
-        label = fact.words.removeprefix(", ")
-        pieces += [_element("span.comma", ", "), _element("span.fact", label, value)]
     return _element(
         "header",
         _element("p.name", _element("bdi", words.name, data_field="id")),
-        _element("h1", *pieces),
+        _element("h1", words.kind),
         _retirement(words),
         _element(
             "p.note",
             "Published by its owner, ",
-            _element("b", record.owner, data_field="owner"),
+            _element("b", words.twin.record.owner, data_field="owner"),
             f". As of {phrases.moment(edition.current_at_us)}.",
         ),
+    )
+
+
+def _condition(edition: Edition, words: Words, *, is_troubled: bool) -> _Html:
+    """Returns the box with the published values that say how the twin and its parts are."""
+    stated = [each for each in words.twin.values if each.is_condition]
+    own = [each for each in stated if each.is_trouble or not is_troubled]
+    lines = [_stated(words, each) for each in own]
+    parts = [it.twin for it in edition.content.parts if any(x.is_trouble for x in it.twin.values)]
+    for part in parts[:_TROUBLED_PARTS_MAX]:
+        of_part = Words(part, words.languages)
+        name = _element("p", f"Its part {of_part.kind} {of_part.name}")
+        values = (_stated(of_part, each) for each in part.values if each.is_trouble)
+        lines.append(_element("div", name, *values, data_twin=part.record.twin_id))
+    if more := len(parts[_TROUBLED_PARTS_MAX:]):
+        lines.append(_element("p", f"And {phrases.plural(more, 'more part')}, listed below."))
+    if is_troubled:
+        tone, title, advice = "trouble", "Needs attention", "Ask its owner before you use it."
+    elif any(each.status is Status.RECORDED for each in stated):
+        tone, title, advice = "stated", "Condition", None
+    else:
+        tone, title = "unknown", "Condition unknown"
+        advice = "Its owner has published no value as its condition. Ask whether it is fit for use."
+    return _element(
+        f"section.condition {tone}",
+        _element("h2", title),
+        *lines,
+        advice and _element("p", advice),
+        _element("p.note", "Its alarms, and who has it now, are not part of this page."),
+    )
+
+
+def _stated(words: Words, value: PublicValue) -> _Html:
+    label = f"{words.label(value.key)}: "
+    if value.origin is None:
+        return _element("p.fact", label, MISSING[value.status])
+    field = "recorded" if value.observed_at_us is None else "observed"
+    time_us = value.origin.block_time_us if value.observed_at_us is None else value.observed_at_us
+    # A value may have been the same before its last write, so this is no "since".
+    return _element(
+        "div",
+        _element("p.fact", label, _marked(value.key, words.text(value.key, value.value))),
+        _element("p", f"{field.capitalize()} ", _time(value.key, field, time_us)),
     )
 
 
@@ -224,13 +263,13 @@ def _marked(key: str, text: Text, at: str | None = None) -> _Html:
     return _element("span", about, value, unit) if about or unit else value
 
 
-def _values(words: Words, *, with_origins: bool) -> _Html:
+def _values(words: Words) -> _Html:
     rows = []
     for each in words.twin.values:
         label = _element("dt", words.label(each.key))
         if each.status is Status.RECORDED:
-            value = _value(words, each.key, each.value)
-            rows.append(_element("div", label, value, _origin(each) if with_origins else None))
+            tag = "div.trouble" if each.is_trouble else "div"
+            rows.append(_element(tag, label, _value(words, each.key, each.value)))
         else:
             rows.append(_element("div", label, _element("dd.missing", MISSING[each.status])))
     return _element("dl", *rows)
@@ -247,23 +286,34 @@ def _value(words: Words, key: str, value: CanonicalValue) -> _Html:
     return _element("dd", _element("ul", *entries))
 
 
-def _origin(value: PublicValue) -> _Html | None:
-    if value.origin is None:
-        return None
-    companies = ", ".join(dict.fromkeys(map(member_of, value.origin.authors)))
-    observed_us, recorded_us = value.observed_at_us, value.origin.block_time_us
+def _origins(words: Words) -> _Html | None:
+    lines = [
+        _element("p.note", _element("b", words.label(each.key)), "\n", *_origin(each, each.origin))
+        for each in words.twin.values
+        if each.origin
+    ]
+    return _folded("When and by whom", *lines) if lines else None
+
+
+def _folded(summary: str, *content: _Html) -> _Html:
+    return _element("details.more", _element("summary", summary), *content)
+
+
+def _time(key: str, field: str, time_us: int) -> _Html:
+    return _element("span", phrases.moment(time_us), data_key=key, data_field=field)
+
+
+def _origin(value: PublicValue, origin: Origin) -> tuple[str, ...]:
+    companies = ", ".join(dict.fromkeys(map(member_of, origin.authors)))
+    observed_us, recorded_us = value.observed_at_us, origin.block_time_us
     by = _element("span", companies, data_key=value.key, data_field="company")
-
-    def time(field: str, time_us: int) -> _Html:
-        return _element("span", phrases.moment(time_us), data_key=value.key, data_field=field)
-
+    recorded = _time(value.key, "recorded", recorded_us)
     # The last write to a series may have concerned an older sample, from another company.
     is_series = value.key.startswith("telemetry/")
     if observed_us is None or (not is_series and abs(observed_us - recorded_us) < MINUTE_US):
-        return _element("dd.note", "Recorded ", time("recorded", recorded_us), " by ", by)
+        return "Recorded ", recorded, " by ", by
     written = "\nSeries last changed " if is_series else "\nRecorded "
-    times = time("observed", observed_us), written, time("recorded", recorded_us)
-    return _element("dd.note", "Observed ", *times, " by ", by)
+    return "Observed ", _time(value.key, "observed", observed_us), written, recorded, " by ", by
 
 
 def _parts(edition: Edition, words: Words) -> Iterator[_Html]:
@@ -296,7 +346,7 @@ def _part(edition: Edition, part: PublicPart, languages: tuple[str, ...]) -> _Ht
         more = phrases.plural(part.twin.more_values, "more value")
         notes.append(_element("p.note", f"Its own page has {more}."))
     link = _element("a", f"{words.kind} ", name, href=_link(edition, part_id))
-    values = _values(words, with_origins=False) if part.twin.values else None
+    values = _values(words) if part.twin.values else None
     heading = _element("h3", link)
     return _element("article.card", heading, _retirement(words), values, *notes, data_twin=part_id)
 
@@ -311,11 +361,11 @@ def _verify(edition: Edition) -> _Html:
     groups = " ".join(chain_id[start : start + 8] for start in range(0, len(chain_id), 8))
     return _element(
         "section.card",
-        _element("h2", "Is this what the ledger says?"),
+        _element("h2", "Is this record genuine?"),
         _element(
             "p",
-            "These values are kept in a ledger that its member companies sign."
-            " Verify checks their signatures in your own browser.",
+            "Verify checks in your browser that companies signed these values. ",
+            _element("b", "A genuine record does not mean that the product is fit for use."),
         ),
         _element(
             "button",
@@ -327,17 +377,21 @@ def _verify(edition: Edition) -> _Html:
         ),
         _element("noscript", _element("p.warning", "Verify needs JavaScript.")),
         _element("div", id="verify-result", role="status"),
-        _element(
-            "p.note", "The ledger's chain id. Compare it with a label's, or one from its members:"
-        ),
-        _element("code", groups, id="chain-id"),
-        _element(
-            "p.note",
-            "To check without this site, keep ",
-            _element("a", "the proof", href=proof),
-            " and ",
-            _element("a", "the offline verifier", href=_ROOT + verifier_page.PATH),
-            ".",
+        _folded(
+            "Check it without this site",
+            _element(
+                "p.note",
+                "The ledger's chain id. Compare it with a label's, or one from its members:",
+            ),
+            _element("code", groups, id="chain-id"),
+            _element(
+                "p.note",
+                "Keep ",
+                _element("a", "the proof", href=proof),
+                " and ",
+                _element("a", "the offline verifier", href=_ROOT + verifier_page.PATH),
+                ".",
+            ),
         ),
         id="verify",
         data_proof=proof,
@@ -348,10 +402,11 @@ def _verify(edition: Edition) -> _Html:
 
 def _footer(edition: Edition) -> _Html:
     twin = edition.content.twin
-    return _element(
-        "footer.note",
+    limits = _element(
+        "p.note",
         "The owner chose the values and parts on this page; there may be others."
         " “Not recorded” means that the ledger has no public value. It does not mean “no”."
         " A value may have replaced another, and a newer sample may have been withdrawn. ",
         _element("a", "JSON", href=_link(edition, twin.record.twin_id) + JSON_SUFFIX),
     )
+    return _element("footer", _folded("What this page leaves out", limits))

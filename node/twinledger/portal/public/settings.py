@@ -44,9 +44,10 @@ PARTS_MAX: Final = 20
 """The relationships of one publication."""
 WITHDRAWN_MAX: Final = 10_000
 VALUE_PREFIXES: Final = ("reported/", "telemetry/")
-_VERSION: Final = 2
-"""A file has version 1 until it needs `withdrawn_models`, so that release 1.1.0 still reads it."""
+_VERSION: Final = 3
+"""A file has the lowest version that holds it, so that older releases read it while they can."""
 _PATH_DEPTH_MAX: Final = 64
+NORMAL_MAX: Final = 200
 
 
 def _checked(check: Callable[[str], str]) -> AfterValidator:
@@ -86,6 +87,13 @@ class PartRelationship(Section):
     incoming: Annotated[bool, Field(strict=True)] = False
 
 
+class Condition(Section):
+    """A published value that says how a product is, with its text while all is well."""
+
+    key: str
+    normal: str = Field(min_length=1, max_length=NORMAL_MAX)
+
+
 class Publication(Section):
     """The content of the pages of one model's twins.
 
@@ -94,6 +102,7 @@ class Publication(Section):
         values: Keys of leaves, in the page's order: ``reported/PATH``, or ``telemetry/SERIES`` for
             the newest sample. A key stands for that one leaf, and for none below it.
         parts: The relationships. A part is listed only if it has a page itself.
+        conditions: Among the `values`. A key may have several normal values.
     """
 
     model: Annotated[str, Field(min_length=1), _checked(names.model)]
@@ -101,6 +110,13 @@ class Publication(Section):
         default=(), max_length=VALUES_MAX
     )
     parts: tuple[PartRelationship, ...] = Field(default=(), max_length=PARTS_MAX)
+    conditions: tuple[Condition, ...] = Field(
+        default=(), max_length=VALUES_MAX, exclude_if=lambda each: not each
+    )
+
+    def normal_values(self, key: str) -> list[str]:
+        """Returns the texts that a value has while all is well; none if the owner named none."""
+        return [each.normal for each in self.conditions if each.key == key]
 
 
 class Selection(Section):
@@ -177,7 +193,7 @@ class PublicSettings(Selection):
             nothing else is published.
     """
 
-    version: Literal[1, 2]
+    version: Literal[1, 2, 3]
     chain_id: str = Field(pattern="^[0-9a-f]{64}$")
     company: Annotated[str, _checked(names.member)]
     secret: str = Field(pattern="^[0-9a-f]{64}$", repr=False)
@@ -214,10 +230,11 @@ class PublicSettings(Selection):
         new = super().withdrawing(model).changed(has_old_labels=True)
         if new.publications and model.startswith(CHECKED_PREFIX):  # no migration leads to a label
             return new._with_withdrawn_models({*self.withdrawn_models, model})  # noqa: SLF001
-        return new
+        return new._with_withdrawn_models({*self.withdrawn_models})  # noqa: SLF001
 
     def _with_withdrawn_models(self, models: set[str]) -> Self:
-        return self.changed(withdrawn_models=sorted(models), version=_VERSION if models else 1)
+        version = _VERSION if any(it.conditions for it in self.publications) else 2 if models else 1
+        return self.changed(withdrawn_models=sorted(models), version=version)
 
     @property
     def base_url(self) -> str:

@@ -28,8 +28,8 @@ MISSING: Final = {
     Status.OTHER_FORM: "recorded, but not on this page",
 }
 """Verify knows these texts, and takes any other that it cannot check for a difference."""
-HEADLINE_VALUES: Final = 3
 ABOUT: Final = "\N{ALMOST EQUAL TO}"
+_HEADLINE_VALUES: Final = 3
 _HEADLINE_TEXT_MAX: Final = 32
 _LABEL_MAX: Final = 60
 _LANGUAGES_MAX: Final = 4
@@ -69,14 +69,6 @@ class Text(NamedTuple):
 
     def __str__(self) -> str:
         return ABOUT * self.is_rounded + (f"{self.text} {self.unit}" if self.unit else self.text)
-
-
-class Phrase(NamedTuple):
-    """A piece of a headline: words, and then a value unless `text` is None."""
-
-    words: str
-    key: str = ""
-    text: Text | None = None
 
 
 def languages_of(accept_language: str) -> tuple[str, ...]:
@@ -124,11 +116,7 @@ class Words:
         return legible_name(self.twin.record.twin_id)
 
     def headline(self) -> str:
-        """Returns `Battery pack, state of health 83 %, no recall`."""
-        return "".join(f"{each.words}{each.text or ''}" for each in self.headline_phrases())
-
-    def headline_phrases(self) -> list[Phrase]:
-        """Returns the headline in pieces. It has the first values that are short."""
+        """Returns `Battery pack, state of health 83 %, no recall`: the first short values."""
         simple = [
             each
             for each in self.twin.values
@@ -137,7 +125,7 @@ class Words:
             and not (isinstance(each.value, str) and len(each.value) > _HEADLINE_TEXT_MAX)
         ]
         kind = f"{self.kind}, retired" if self.twin.record.retired else self.kind
-        return [Phrase(kind), *map(self._phrase, simple[:HEADLINE_VALUES])]
+        return ", ".join([kind, *map(self._phrase, simple[:_HEADLINE_VALUES])])
 
     def label(self, key: str) -> str:
         """Returns `State of health` for ``reported/soh``, and `Box / Length` for a field."""
@@ -184,17 +172,17 @@ class Words:
             case _:
                 return Text(phrases.value(value))
 
-    def _phrase(self, value: PublicValue) -> Phrase:
+    def _phrase(self, value: PublicValue) -> str:
         label, is_english = self.label(value.key), self._is_english(value.key)
         if is_english and label.partition(" ")[0][1:].islower():
             label = label[0].lower() + label[1:]
         if value.status is not Status.RECORDED:
-            return Phrase(f", {label} {MISSING[value.status]}")
+            return f"{label} {MISSING[value.status]}"
         text = self.text(value.key, value.value)
         if value.value is False and is_english and not _NO_NOUN.fullmatch(label.lower()):
-            return Phrase(", ", value.key, Text(f"no {label}", stands_for=text.text))
+            return f"no {label}"
         is_number = type(value.value) in (int, float) and text.stands_for is None
-        return Phrase(f", {label} " if is_number else f", {label}: ", value.key, text)
+        return f"{label} {text}" if is_number else f"{label}: {text}"
 
     def _is_english(self, key: str) -> bool:
         """Returns whether a value's label is English. A technical name counts as such."""

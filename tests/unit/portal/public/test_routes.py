@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.support.execution.chain import MAKER, SECOND_US, UTILITY
+from tests.support.execution.ruling import adopted, definition
 from tests.support.mirror import products
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
@@ -24,7 +25,7 @@ from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public import routes
 from twinledger.portal.public.editions import EDITION_US, TICKET_US, Editions
-from twinledger.portal.public.settings import PartRelationship, Publication
+from twinledger.portal.public.settings import Condition, PartRelationship, Publication
 from twinledger.portal.public.supervising import Freshness
 from twinledger.proofs.building.reads import parts_claim
 from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadProof
@@ -123,11 +124,58 @@ def test_a_page_has_its_values_as_text_and_restrains_the_browser(site: Site):
     assert page.headers["x-robots-tag"] == "noindex, nofollow"
 
 
+def condition_of(site: Site, twin_id: str) -> tuple[str, str]:
+    """Returns the tone and the text of the box that precedes a page's values."""
+    page = site.get(site.path(twin_id)).body.decode().partition("<dl>")[0]
+    tone, markup = re.search('class="condition (.*?)">(.*?)</section>', page).groups()
+    return tone, re.sub("<[^>]*>", "", markup)
+
+
+def test_a_value_that_a_rule_set_with_an_alarm_comes_first_but_only_if_it_is_published(site: Site):
+    rule = 'when heat > 8 then raise secret set quality = "quarantined", peak = heat'
+    site.write(*adopted(definition(rule, "cold", 'model "Box"')))
+    site.write(op.create_twin("box", model="Box", set={"lot": "L1", "quality": "good", "heat": 4}))
+    values = ("reported/lot", "reported/peak", "reported/quality")
+    site.publish(publications=[Publication(model="Box", values=values)])
+    tone, text = condition_of(site, "box")
+    assert (tone, "quality: good" in text) == ("stated", True)
+    site.write(op.update_twin("box", set={"heat": 14}))
+    tone, text = condition_of(site, "box")
+    assert (tone, "quality: quarantined" in text, "peak" in text) == ("trouble", True, False)
+    assert b"secret" not in site.get(site.path("box")).body
+    assert site.get(site.path("box") + ".json").json()["values"][2]["condition"] == "trouble"
+    site.publish(publications=[Publication(model="Box", values=values[:1])])
+    assert condition_of(site, "box") == condition_of_a_calm_box(site)
+
+
+def condition_of_a_calm_box(site: Site) -> tuple[str, str]:
+    site.write(op.create_twin("calm", model="Box"))
+    assert condition_of(site, "calm")[0] == "unknown"
+    return condition_of(site, "calm")
+
+
+def test_a_value_is_trouble_unless_it_is_as_its_owner_calls_normal_also_in_a_part(site: Site):
+    pack, module, _ = products.PUBLICATIONS
+    recall = Condition(key="reported/recall", normal="false")
+    pack = pack.model_copy(update={"conditions": (recall,)})
+    site.publish(publications=[pack, module])
+    assert condition_of(site, "pack")[0] == "stated"
+    site.write(op.update_twin("pack", set={"recall": True}))
+    assert "Needs attentionRecall: yesRecorded" in condition_of(site, "pack")[1]
+    site.write(op.update_twin("pack", delete=["recall"]))
+    assert condition_of(site, "pack")[0] == "unknown"
+    for normal, tone in (("91", "unknown"), ("100", "trouble")):
+        health = Condition(key="reported/soh", normal=normal)
+        site.publish(publications=[pack, module.model_copy(update={"conditions": (health,)})])
+        assert condition_of(site, "pack")[0] == tone
+    assert "Its part Module pack-m1State of health: 91" in condition_of(site, "pack")[1]
+
+
 def test_a_sample_is_not_credited_to_whoever_last_wrote_to_its_series(site: Site):
     site.write(op.record("pack", {"temp": [(products.SAMPLED_US - SECOND_US, 5.0)]}))
     page = re.sub("<[^>]*>", "", site.get(site.path("pack")).body.decode())
     assert re.search(
-        "21.5\u00a0°CObserved 1 January 2025 .*\nSeries last changed .* by utility", page
+        "Temperature\nObserved 1 January 2025 .*\nSeries last changed .* by utility", page
     )
 
 
