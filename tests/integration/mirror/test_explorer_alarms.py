@@ -43,9 +43,9 @@ RULES = {
 }
 PAGES = {
     "/": "7 open alarms",
-    "/alarms?name=rule-failed": "The rule utility/recall@1 has skipped related twins",
+    "/alarms?name=rule-failed": "The rule utility/recall has skipped related twins",
     "/alarms": f"{MARKUP} ({MARKUP})",
-    "/alarms?name=rule-unrelated": "was removed through which the rule utility/limit@1",
+    "/alarms?name=rule-unrelated": "was removed through which the rule utility/limit",
     "/alarms?twin=lot&name=warm": "lot: warm (9.5)",
     "/alarms?show=closed": f"“{MARKUP} sealed”",
     "/alarms?name=wram": "No event that you may read is named",

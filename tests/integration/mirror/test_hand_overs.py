@@ -2,6 +2,7 @@
 
 # ruff: noqa: F811 - imported fixtures
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import count
@@ -33,7 +34,7 @@ from tests.support.mirror.browser import (  # noqa: F401 - a fixture
     watched,
 )
 from tests.support.mirror.signing import PASSWORD, SigningMirror
-from twinledger.client import Identity, Permission, connect_sync
+from twinledger.client import Identity, Permission, Role, connect_sync
 from twinledger.client import operations as op
 from twinledger.rule_text import parse_rule
 from twinledger.twins.access_rules import Effect
@@ -46,6 +47,10 @@ COLD = (
 WORN = (
     'rule worn for model "Crate" edition 2 when telemetry.temperature > 8 for 30m in total'
     " then raise worn(1)"
+)
+FOLLOWING = COLD.replace(
+    'cold for model "Box" edition 2',
+    'chain for model "Cooler" edition 2 follows the twin ends only with utility',
 )
 NINE_US = 1_772_442_000_000_000
 _NUMBERS = count(1)
@@ -220,6 +225,29 @@ def test_an_alarm_of_a_private_series_stops_its_reader(scene):
     assert "excursion" in carrier.refusal(f"POST {path}/approve", answer)
 
 
+def test_a_sale_with_one_rule_is_one_question_of_80_words_with_its_button_in_view(scene, chromium):
+    scene.write(*adopted(parse_rule(FOLLOWING)))
+    scene.warm(box := scene.box("Cooler"))
+    aside(scene.carrier.mirror.person, "manager", Role.DELEGATE)
+    sale = op.transfer_twin(box, "maintenance", rules=["utility/chain@1"])
+    scene.write(op.put_rule(box, op.rule("member:maintenance", [Permission.READ])))
+    scene.write(op.ask_approval([sale], ["member:maintenance"], "hand-over at dock"))
+    with browser_of(chromium, scene.carrier.mirror, "manager", PHONE) as page:
+        press(page.get_by_role("article").filter(has_text=f"Accept {box} "), "Accept…")
+        accept = dialog(page).get_by_role("button", name="Accept", exact=True)
+        expect(accept).to_be_in_viewport(ratio=1)
+        text = dialog(page).inner_text()
+        assert text.startswith(f"Accept {box} from Utility, as its new owner?")
+        assert len(text.split()) <= 80, text
+        facts = ("quarantined", "above 8 for 50 minutes", "“chain” stays with it", "Utility's consent")
+        assert [each for each in facts if each not in text] == [], text
+        assert not re.search(r"@\d|dtmi:|approval \d|block|twinledger ", text), text
+        dialog(page).get_by_text("Details", exact=True).click()
+        expect(dialog(page).get_by_text("utility/chain@1 comes with")).to_be_visible()
+        expect(accept).to_be_in_viewport(ratio=1)
+        sign(page, "Accept", "changes are made")
+
+
 def look(page: Page, name: str) -> None:
     assert not scrolls_sideways(page), name
 
@@ -258,7 +286,7 @@ def test_a_driver_scans_a_label_and_accepts_with_a_reservation(scene, chromium, 
         visit(ben, f"{url}/scan")
         ben.get_by_label("address on its label").fill(f"https://a.example/p/{part}/{'A' * 16}")
         press(ben, "Open")
-        expect(ben.get_by_role("main")).to_contain_text("50 minutes, peak 22")
+        expect(ben.get_by_role("main")).to_contain_text("at worst 22")
         look(ben, "offer")
         visit(ben, f"{url}/inbox")
         offer = ben.get_by_role("article").filter(has_text=f"Accept {box} ")

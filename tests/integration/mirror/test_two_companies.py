@@ -112,9 +112,9 @@ def test_a_twin_is_sold_with_the_rule_that_follows_it(scene):
         dialog(ana).get_by_label("New owner").select_option("maintenance")
         dialog(ana).get_by_label("Reason").fill(f"Order 4711 {MARKUP}")
         press(dialog(ana), "Review")
-        assert "utility/ana" in scene.confirm(ana, "Offer it", "utility/warranty@1")
+        assert "utility/ana" in scene.confirm(ana, "Offer it", "utility/warranty")
     with scene.browser_of(scene.maintenance, "ben") as ben:
-        sale = item(ben, f"Accept {pack} from Utility, as its new owner? One rule comes with it.")
+        sale = item(ben, f"Accept {pack} from Utility, as its new owner?")
         expect(sale).to_contain_text(f"“Order 4711 {MARKUP}”")
         scene.check(ben, "inbox")
         press(sale, "Accept…")
@@ -156,7 +156,7 @@ def test_a_change_that_needs_a_sign_off_is_asked_for_and_approved(scene):
 
 
 def test_a_vote_passes_a_proposal_after_the_warnings_of_the_command_line(scene):
-    number = propose(scene.utility, GrantNamespaces((f"dtmi:maintenance:{scene.size}",), "utility"))
+    propose(scene.utility, GrantNamespaces((f"dtmi:maintenance:{scene.size}",), "utility"))
     with scene.browser_of(scene.maintenance, "ben") as ben:
         expect(item(ben, "Utility proposes")).to_contain_text(f"“{MARKUP}”")
         visit(ben, scene.maintenance.url)
@@ -166,7 +166,7 @@ def test_a_vote_passes_a_proposal_after_the_warnings_of_the_command_line(scene):
         scene.check(ben, "votes")
         press(item(ben, "Utility proposes"), "Vote for…")
         warning = "maintenance could no longer register models under"
-        proof = scene.confirm(ben, "Vote for it", warning, outcome=f"Proposal {number} has passed")
+        proof = scene.confirm(ben, "Vote for it", warning, outcome="proposal has passed")
     assert "maintenance/ben" in proof
 
 
@@ -192,7 +192,7 @@ def test_a_vote_against_and_an_acceptance_on_their_own_pages_show_there_at_once(
         write(scene.utility, op.add_rule(order, offer_to=["maintenance"])).height
     )
     with scene.browser_of(scene.maintenance, "ben") as ben:
-        offer = item(ben, f"Utility offers you the rule utility/{scene.size}@1")
+        offer = item(ben, f"Accept Utility's rule “{scene.size}”?")
         expect(offer.get_by_role("button")).to_have_text(["Accept…"])
         offer.scroll_into_view_if_needed()
         scene.check(ben, "offer")

@@ -217,3 +217,19 @@ def test_the_times_of_an_operation_are_in_the_viewers_zone(monkeypatch):
     monkeypatch.setattr(viewer_zone, "current", lambda: ZoneInfo("Europe/Berlin"))
     recording = op.record("pump", {"flow": [(Timestamp(1_773_388_800_000_000), 1.5)]})
     assert "13 March 2026 at 09:00:00 CET" in next(wording.rows_of(recording, {})).words
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("It is late; give --force. Ask Ann.", "It is late. Ask Ann."),
+        ("The rule a/b@12 fails. Read it: `twinledger rule show a/b@12`", "The rule a/b fails."),
+        ("It is public (--public).", "It is public."),
+        (
+            "Mail a/b@1.example about `x`. It is “--a”.",
+            "Mail a/b@1.example about `x`. It is “--a”.",
+        ),
+    ],
+)
+def test_a_text_for_a_browser_keeps_its_facts_and_loses_commands_and_versions(text, expected):
+    assert advice.in_browser(text) == expected

@@ -2,5 +2,6 @@
 
 Read in this order: `forms` (fields, and their contents in one event), `confirmation`, `wording`
 (operations and their effects in a model's words) and `advice` (errors for somebody in a browser).
-`uploads` is the field for a file, `closing` the form for an alarm, and `waiting` the inbox's query.
+`uploads` is the field for a file, `closing` the form for an alarm, `rule_terms` what a rule asks
+of an owner, and `waiting` the inbox's query.
 """

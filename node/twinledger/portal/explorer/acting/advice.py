@@ -1,16 +1,16 @@
-"""Errors for somebody in a browser, who has no command line to follow the catalogue's advice."""
+"""Errors and findings for somebody in a browser, who has no command line to follow their advice."""
 
 import re
-from collections.abc import Iterable
 from typing import Final
 
 from twinledger.client.internal.connection import RETRYABLE
 from twinledger.client.internal.reading import SIGNATURES_MISSING
-from twinledger.inputs.findings import Finding
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.view import View
-from twinledger.portal.explorer import elements
+from twinledger.portal.explorer import elements, words
+from twinledger.portal.explorer.acting import wording
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web.principals import signing_of
 
@@ -57,6 +57,17 @@ _ADVICE: Final = {
 _REQUIRE: Final = "\nrequire "
 _OPTION_NAMES: Final = re.compile(r" \(--[\w-]+, \w+\)")
 _FOR_PROGRAMMERS: Final = re.compile(r"`|(?<!\w)--\w|\bSDK\b|\.md\b|\w\(\)|command line")
+_COMMAND: Final = re.compile(r"`twinledger |(?<![\w\"'“-])--[a-z]|\w=True\b|\bSDK\b")
+_MODEL_ID: Final = re.compile(r"dtmi:[\w:]+;[0-9]+(?:\.[0-9]+)?")
+_CLAUSE_END: Final = re.compile(r"(?<=[.;]) ")
+_OPTIONS: Final = re.compile(r" \((?:with |give )?--[a-z][^()]*\)")
+_ABOUT_RIGHTS: Final = frozenset(
+    {
+        *("RULE_FOLLOWS", "RULE_STARTS", "RULE_STAYS", "RULE_ENDS", "ALARM_OPEN", "POLICY_STAYS"),
+        *("CONTENT_STAYS", "SERIES_STAYS", "STAYS_PUBLIC", "READERS_DIFFER", "SERIES_IS_PRIVATE"),
+    }
+)
+"""Findings that are not folded away, even as notes."""
 
 
 def next_step(error: LedgerError) -> str:
@@ -82,14 +93,33 @@ def background(view: View, error: LedgerError) -> list[str]:
 
 def problem(error: LedgerError) -> None:
     """Adds an error with its next step."""
-    elements.alarm(error.message, f"{next_step(error)} ({error.code})")
+    elements.alarm(in_browser(error.message), f"{next_step(error)} ({error.code})")
 
 
-def warnings(findings: Iterable[Finding]) -> None:
-    """Adds the SDK's warnings, without their commands for reading what the dialog shows."""
-    elements.warnings(
-        it.fields.get("problem", it) if it.code == "RULE_FOLLOWS" else it for it in findings
-    )
+def in_browser(text: str) -> str:
+    """Returns a text without rules' versions, and without the clauses that advise a command."""
+    usable, *later = _CLAUSE_END.split(_OPTIONS.sub("", text))
+    for clause in later:
+        usable = re.sub(";$", ".", usable) if _COMMAND.search(clause) else f"{usable} {clause}"
+    return wording.without_versions(usable)
+
+
+def decides(finding: Finding) -> bool:
+    """Returns whether a finding must be read before signing. The others are folded away."""
+    return finding.weight is not Weight.NOTE or finding.code in _ABOUT_RIGHTS
+
+
+def add_finding(finding: Finding) -> None:
+    """Adds a warning in a box, or a note as a line."""
+    text = in_browser(finding)
+    if len(ids := set(_MODEL_ID.findall(text))) == 1:  # two may differ only in their versions
+        text = text.replace(model := ids.pop(), words.model(model))
+    if finding.weight is not Weight.NOTE:
+        elements.warnings([text])
+    elif finding.code == "POLICY_STAYS":  # as a note it says that they could not be read
+        elements.line("Others may keep rights to it.")
+    else:
+        elements.line(text)
 
 
 def why_no_buttons(visit: Visit) -> str:

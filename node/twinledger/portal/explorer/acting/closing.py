@@ -112,7 +112,7 @@ async def _confirm(
             then=[operations.close_alarm(*closing, seen_at=seen_at)],
         )
         details = partial(preview, photo)
-    title = f"Close {alarm.name} of {alarm.twin_id}?"
+    title = f"Close the alarm {alarm.name} of {alarm.twin_id}?"
     await confirm(visit, title, action, verb="Close the alarm", then=finish, details=details)
 
 

@@ -2,11 +2,14 @@
 
 The draft stays in the mirror's memory, and the browser sends nothing but the click. So neither a
 form that changes afterwards nor a repeated click can have anything else signed.
+
+It has a question, the facts that decide it, and one fold for the rest. An operation is folded only
+if its kind is in `_IN_THE_QUESTION`, and even then its values are not.
 """
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -17,6 +20,7 @@ from nicegui import background_tasks
 from twinledger.client import OutcomeUnknown, TransactionReceipt
 from twinledger.client.internal.connection import NoEffect
 from twinledger.client.internal.reading import SIGNATURES_MISSING
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind
 from twinledger.portal.explorer import elements, words
@@ -34,12 +38,20 @@ Then: TypeAlias = Callable[[Result], Awaitable[object]]
 _PATIENCE_S: Final = 20.0
 """The SDK tries for minutes. After this time the dialog says so, and can be closed."""
 _WAITS_FOR_THE_MIRROR: Final = 12
+_IN_THE_QUESTION: Final = frozenset(
+    {
+        *("approve", "decline", "vote", "accept_rule", "close_alarm", "update_twin", "record"),
+        *("recount_samples", "commit_segment"),
+    }
+)
+"""The kinds of operation whose sentence only repeats the question and the caller's details."""
+_WAITS: Final = "It still waits for others."
 _OUTCOMES: Final = {
-    EventKind.APPROVED: "Approval {} still waits for others.",
-    EventKind.APPROVAL_DECLINED: "Approval {} has ended, and nothing of it happens.",
-    EventKind.VOTED: "Your company's vote is counted. Proposal {} is still open.",
-    EventKind.PROPOSAL_PASSED: "Proposal {} has passed.",
-    EventKind.PROPOSAL_REJECTED: "Proposal {} is rejected: it cannot pass any more.",
+    EventKind.APPROVED: _WAITS,
+    EventKind.APPROVAL_DECLINED: "The request has ended, and nothing of it happens.",
+    EventKind.VOTED: "Your company's vote is counted. The proposal is still open.",
+    EventKind.PROPOSAL_PASSED: "The proposal has passed.",
+    EventKind.PROPOSAL_REJECTED: "The proposal is rejected: it cannot pass any more.",
 }
 
 _logger = logging.getLogger("twinledger.mirror.explorer.acting.confirmation")
@@ -56,13 +68,14 @@ async def confirm(
     within: str = "",
     samples: Sequence[wording.Row] = (),
     is_private: bool = False,
-    lead: Callable[[], object] | None = None,
+    folded: Callable[[], object] | None = None,
+    covered: Collection[str] = (),
 ) -> None:
     """Opens the confirmation of an action, above a form's dialog if there is one.
 
     Args:
         visit: The page.
-        title: The dialog's title.
+        title: The dialog's question.
         action: The action.
         verb: The words on the button that signs.
         then: Is awaited after success, once the mirror shows it; not if only an approval was asked
@@ -71,10 +84,11 @@ async def confirm(
         within: The time that a command's device has, from the moment of signing.
         samples: The readings that it records. If they are private, its operations lack them.
         is_private: Whether it corrects a private reading.
-        lead: Adds what matters most, above all else.
+        folded: Adds what need not be read before signing.
+        covered: The codes of the findings that `details` states in its own words.
     """
     dialog = Dialog(visit.confirmation, title)
-    terms = title, verb, then, details, within, samples, is_private, lead
+    terms = title, verb, then, details, within, samples, is_private, folded, covered
     await _Confirmation(visit, dialog, *terms).prepare(action)
 
 
@@ -91,7 +105,8 @@ class _Confirmation:
     within: str
     samples: Sequence[wording.Row]
     is_private: bool
-    lead: Callable[[], object] | None
+    folded: Callable[[], object] | None
+    covered: Collection[str]
     _offered: Draft | None = field(default=None, init=False)
     _attempt: "asyncio.Task[tuple[Signer, Result] | LedgerError] | None" = field(
         default=None, init=False
@@ -125,40 +140,52 @@ class _Confirmation:
 
     def _offer(self, draft: Draft, models: wording.Vocabularies) -> None:
         is_private = self.is_private or actions.has_segment(draft.plan.operations)
-        fate = "The ledger keeps this for good."
+        fate = "This is permanent."
         if is_private:
             fate = "This is private: only the series' readers get it, and it can be erased."
         elif self.samples:
-            fate = f"This reading reaches every member. {fate}"
+            fate = "This reading reaches every member. The ledger keeps this for good."
+        rows, repeated = list[wording.Row](), list[wording.Row]()
+        for each in draft.plan.operations:
+            sentence, *values = wording.rows_of(each, models, self.within)
+            (repeated if each.WhichOneof("kind") in _IN_THE_QUESTION else rows).append(sentence)
+            rows += values
+        rows += self.samples if is_private else ()
         with self._step(self.title):
-            if self.lead:
-                self.lead()
-            with elements.line("You sign as "):
-                elements.text(words.authors([draft.identity]), "name")
-                elements.text(f". {fate}")
-            with _part("What you sign"):
-                wording.add_rows(
-                    row
-                    for each in draft.plan.operations
-                    for row in wording.rows_of(each, models, self.within)
-                )
-                if is_private:
-                    wording.add_rows(self.samples)
-                if self.details:
-                    self.details()
-                as_json = partial(wording.draft_json, within=self.within)
-                wording.add_exact(draft.plan.operations, as_json=as_json)
-            if effects := draft.simulation and list(wording.effects_of(draft.simulation, models)):
-                with _part("What would change"):
-                    wording.add_rows(effects)
-            audiences = [it for it in draft.plan.findings if it.code == Code.SERIES_IS_PRIVATE]
-            for each in audiences:
-                elements.note(each)
-            advice.warnings(it for it in draft.plan.findings if it not in audiences)
+            if self.details:
+                self.details()
+            wording.add_rows(rows)
+            wording.add_rows(wording.effects_of(draft.simulation) if draft.simulation else ())
+            for finding in filter(self._decides, draft.plan.findings):
+                advice.add_finding(finding)
+            self._fold(draft, models, repeated)
+            elements.note(f"You sign as {words.authors([draft.identity])}. {fate}")
             with elements.line(classes="beside decision"):
                 elements.button(self.verb, partial(self._sign, draft), "button primary")
                 elements.button("Cancel", self.dialog.close)
         self._offered = draft
+
+    def _decides(self, finding: Finding) -> bool:
+        return advice.decides(finding) and finding.code not in self.covered
+
+    def _fold(self, draft: Draft, models: wording.Vocabularies, rows: list[wording.Row]) -> None:
+        notes = [each for each in draft.plan.findings if not self._decides(each)]
+        is_unchecked = any(each.code == "NOT_CHECKED" for each in notes)
+        summary = "Details, and what was not checked" if is_unchecked else "Details"
+        with elements.details(summary, "rest"), elements.line(classes="stack"):
+            for each in notes:
+                elements.line(advice.in_browser(each))
+            if self.folded:
+                self.folded()
+            if draft.simulation and (
+                effects := [*wording.differences_of(draft.simulation, models)]
+            ):
+                with _part("What would change"):
+                    wording.add_rows(effects)
+            with _part("What you sign"):
+                wording.add_rows(rows)
+                as_json = partial(wording.draft_json, within=self.within)
+                wording.add_exact(draft.plan.operations, as_json=as_json)
 
     async def _can_ask(self, error: LedgerError, action: Action) -> bool:
         """Returns whether others could approve a refused action. That needs protocol 2."""
@@ -183,7 +210,7 @@ class _Confirmation:
                 self._close_button("Back")
                 return
             elements.line("You cannot do this alone, but you can ask for approval.", "name")
-            elements.note(f"{error.message} ({error.code})")
+            elements.note(f"{advice.in_browser(error.message)} ({error.code})")
             with forms.form(partial(ask, askable)):
                 forms.reason_area("Your reason, for those who are asked", required=True)
                 forms.decision("Ask for approval", self.dialog.close)
@@ -263,7 +290,9 @@ class _Confirmation:
                 elements.link("this transaction", f"/transactions/{receipt.transaction_id.hex()}")
                 elements.text(".")
             _consequences(receipt)
-            advice.warnings(each for each in result.warnings if each not in draft.plan.findings)
+            for each in result.warnings:
+                if each not in draft.plan.findings:
+                    advice.add_finding(each)
             if not is_followed:
                 elements.note("This mirror is behind, and does not show it yet.")
             self._close_button("Continue")
@@ -278,24 +307,26 @@ def _consequences(receipt: TransactionReceipt) -> None:
     for event in receipt.events:
         if event.kind is EventKind.APPROVAL_ASKED:
             with elements.line("Nothing changes until the others agree to "):
-                elements.approval_link(int(event.subject))
+                elements.approval_link(int(event.subject), "your request")
                 elements.text(".")
         elif event.kind in _OUTCOMES and not receipt.approvals:
-            elements.line(_OUTCOMES[event.kind].format(event.subject))
+            elements.line(_OUTCOMES[event.kind])
     for run in receipt.approvals:
         if run.executed:
-            elements.line(f"Approval {run.number} is complete, and its changes are made.")
+            elements.line("Enough have agreed, so the changes are made.")
         elif run.code in SIGNATURES_MISSING:
-            elements.line(f"Approval {run.number} still waits for others.")
+            elements.line(_WAITS)
         else:
             reason = f"The node gives the reason {run.code or 'none'}. It stays open."
-            elements.alarm(f"The changes of approval {run.number} could not be made.", reason)
+            elements.alarm("The approved changes could not be made.", reason)
     # If such a rule does more than raise alarms, the result has a warning of its own.
     unsure = [each for each in receipt.firings if each.detail.endswith(UNKNOWN_DURATION)]
-    for rule in dict.fromkeys(each.rule for each in unsure):
+    for rule in dict.fromkeys(wording.without_versions(each.rule) for each in unsure):
         elements.note(f"The rule {rule} took no action. {wording.JUDGED}")
     failed = dict.fromkeys(it.rule for it in receipt.firings if it.failed and it not in unsure)
-    elements.warnings(f"The rule {each} failed afterwards." for each in failed)
+    elements.warnings(
+        f"The rule {wording.without_versions(each)} failed afterwards." for each in failed
+    )
 
 
 @contextmanager

@@ -17,6 +17,7 @@ CHARACTERS_MAX: Final = 100_000
 _REASON_MAX: Final = 1_000
 Fields: TypeAlias = Mapping[str, str]
 
+_REVEAL: Final = 'setTimeout(() => getHtmlElement(%d)?.scrollIntoView({block: "nearest"}))'
 _SUBMIT: Final = f"""(event) => {{
     event.preventDefault();
     const pairs = [...new FormData(event.target, event.submitter)];
@@ -46,6 +47,7 @@ def form(on_submit: Callable[[Fields], Awaitable[object]], classes: str = "stack
             if not problem.is_deleted:
                 with problem:
                     advice.problem(error)
+                problem.client.run_javascript(_REVEAL % problem.id)
         finally:
             is_busy = False
 

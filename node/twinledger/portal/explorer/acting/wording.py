@@ -1,6 +1,7 @@
 """Operations and their effects for people: in the model's words, and with every value whole."""
 
 import json
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby, islice, zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
@@ -32,6 +33,14 @@ _TWINS_MAX: Final = 200
 _PRESENT_MAX: Final = 50
 _UNKNOWN: Final = (Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND, Code.BAD_TWIN_ID, Code.BAD_PATH)
 _CHANGING: Final = ("create_twin", "update_twin", "migrate_twin")
+_OWN_WORDS: Final = {
+    "close_alarm": ("reason", "Note"),
+    "decline": ("reason", "Your reason"),
+    "approve": ("reservation", "Your reservation"),
+}
+"""The field of an operation in which its author writes, and its label."""
+_BOUND: Final = re.compile(r" \(bound there by ([^()]*)\)")
+_RULE_VERSION: Final = re.compile(r"(?<![\w/.-])([a-z][\w.-]*/[\w.-]+)@[0-9]+\b(?![.-]?\w)")
 
 
 class Row(NamedTuple):
@@ -62,6 +71,11 @@ def capital(sentence: str) -> str:
     return sentence[:1].upper() + sentence[1:]
 
 
+def without_versions(sentence: str) -> str:
+    """Returns a sentence with `maker/cold` for `maker/cold@1`. It is not for values."""
+    return _BOUND.sub(r", under the rule \1", _RULE_VERSION.sub(r"\1", sentence))
+
+
 def whole(model: Vocabulary, key: str, content: CanonicalValue) -> str:
     """Returns a value with its unit or its name, of which nothing is rounded or left out."""
     if isinstance(content, list | dict | bytes):
@@ -85,17 +99,16 @@ def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Ite
     if kind == "ask_approval":
         yield from _asking(operation, models, within)
         return
-    message, bare = getattr(operation, kind), Operation()
-    bare.CopyFrom(operation)
-    if kind in _CHANGING:
-        getattr(bare, kind).ClearField("changes")
+    message = getattr(operation, kind)
+    twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
+    model = models.get(twin_id, PLAIN)
     lead = f"change {phrases.name(message.twin_id)}" if kind == "update_twin" else ""
-    sentence = lead + describe(bare, done=False)
+    sentence = lead + describe(_bare(operation, kind, model), done=False)
     if kind == "close_alarm":
-        sentence = (
-            f"close the alarm {phrases.name(message.name)} of {phrases.name(message.twin_id)}"
-        )
-        sentence += f", and earlier ones of that name (up to version {message.through_version})"
+        alarm = f"{phrases.name(message.name)} of {phrases.name(message.twin_id)}"
+        sentence = f"close the alarm {alarm}, and earlier ones of that name"
+    elif kind == "transfer_twin":
+        sentence = without_versions(sentence)
     elif kind == "commit_segment":
         sentence = "send private readings to their readers"
     elif kind == "vote":
@@ -107,8 +120,18 @@ def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Ite
     for time_us in set(_times(message)):
         sentence = sentence.replace(phrases.moment(time_us), _local_moment(time_us))
     yield Row(f"{capital(sentence)}.")
-    twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
-    yield from _values(kind, message, models.get(twin_id, PLAIN))
+    yield from _values(kind, message, model)
+
+
+def _bare(operation: Operation, kind: str, model: Vocabulary) -> Operation:
+    """Returns a copy without the changes, which get rows. A new twin's model has its name."""
+    bare = Operation()
+    bare.CopyFrom(operation)
+    if kind in _CHANGING:
+        getattr(bare, kind).ClearField("changes")
+    if model.model and bare.create_twin.model == model.model:
+        bare.create_twin.model = model.kind
+    return bare
 
 
 def _times(message: Any) -> Iterator[int]:
@@ -157,13 +180,15 @@ def rows_with_present(
 def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator[Row]:
     asked = operation.ask_approval
     parties = phrases.listing(map(subject_phrase, asked.parties))
-    if asked.required != len(asked.parties):
+    if asked.required == 1:
+        parties = " or ".join(subject_phrase(it).replace("every ", "any ") for it in asked.parties)
+    elif asked.required != len(asked.parties):
         parties = f"{asked.required} of {parties}"
     yield Row(f"Ask {parties} to approve what follows. Nothing of it happens before that.")
-    yield Row("Reason", f"“{asked.reason}”")
-    yield Row("Open for", words.duration(asked.lifetime_us))
     for each in asked.operations:
         yield from rows_of(each, models, within)
+    yield Row(f"Your request is open for {words.duration(asked.lifetime_us)}.")
+    yield Row("Your reason", f"“{asked.reason}”")
 
 
 def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
@@ -185,8 +210,8 @@ def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
         exact, named = whole(PLAIN, "", value), model.argument(message.name, value)
         is_plain = named in (exact, value) or not words.is_number(value)
         yield Row(model.name(message.name), exact if is_plain else f"{named} ({exact})")
-    elif kind == "close_alarm" and message.reason:
-        yield Row("Note", f"“{message.reason}”")
+    elif kind in _OWN_WORDS and (text := getattr(message, _OWN_WORDS[kind][0])):
+        yield Row(_OWN_WORDS[kind][1], f"“{text}”")
     elif kind == "relate" and message.HasField("properties"):
         properties = whole(PLAIN, "", from_message(message.properties))
         yield Row(model.relationship(message.name), properties)
@@ -207,18 +232,22 @@ def _sample(model: Vocabulary, series: str, time_us: int, value: CanonicalValue)
     )
 
 
-def effects_of(simulation: Simulation, models: Vocabularies) -> Iterator[Row]:
-    """Yields how twins would differ, and which rules would fire."""
+def differences_of(simulation: Simulation, models: Vocabularies) -> Iterator[Row]:
+    """Yields how twins would differ."""
     for twin_id, differences in simulation.differences.items():
         for each in differences:
             label, text = _difference(each, models.get(twin_id, PLAIN))
             yield Row(f"{twin_id}: {label}", text)
+
+
+def effects_of(simulation: Simulation) -> Iterator[Row]:
+    """Yields which rules would fire."""
     for firing in simulation.receipt.firings:
+        rule = f"The rule {without_versions(firing.rule)}"
         if firing.detail.endswith(UNKNOWN_DURATION):
-            yield Row(f"The rule {firing.rule} would take no action on {firing.twin_id}. {JUDGED}")
-            continue
-        outcome = "fail" if firing.failed else "act"
-        yield Row(f"The rule {firing.rule} would {outcome} on {firing.twin_id}.")
+            yield Row(f"{rule} would take no action on {firing.twin_id}. {JUDGED}")
+        else:
+            yield Row(f"{rule} would {'fail' if firing.failed else 'act'} on {firing.twin_id}.")
 
 
 def _difference(difference: Difference, model: Vocabulary) -> tuple[str, str]:

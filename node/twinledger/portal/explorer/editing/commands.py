@@ -68,7 +68,7 @@ def _form(visit: Visit, twin_id: str, model: Vocabulary, name: str) -> None:
         then = partial(_open_outcome, visit, twin_id, model.name(sent))
         await confirm(
             visit,
-            f"Send a command to {twin_id}",
+            f"Send {model.name(sent)} to {twin_id}?",
             actions.if_model(action, twin_id, model.model),
             verb="Send",
             then=then,

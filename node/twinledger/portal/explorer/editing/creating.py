@@ -1,5 +1,6 @@
 """The page that creates a twin, with a field for each property of its model."""
 
+from collections import Counter
 from itertools import islice
 from typing import Final
 
@@ -42,7 +43,9 @@ def _load(view: View, model_id: str) -> tuple[dict[str, str], Vocabulary]:
     if model_id:
         consortium.model(view, model_id)
     ids = {*sorted(model_scope.parents(view))[:_MODELS_MAX], model_id} - {""}
-    names = sorted((f"{name} ({key})", key) for key, name in vocabulary.kinds(view, ids).items())
+    kinds = vocabulary.kinds(view, ids)
+    counts = Counter(kinds.values())  # an id is shown only to tell models of one name apart
+    names = sorted((it if counts[it] == 1 else f"{it} ({key})", key) for key, it in kinds.items())
     none = "(choose)" if consortium.current(view).rules.require_models else "None"
     return {"": none} | {key: name for name, key in names}, vocabulary.of_model(view, model_id)
 
@@ -79,7 +82,7 @@ def _form(visit: Visit, model: Vocabulary) -> None:
         async def leave(_result: Result) -> None:
             visit.go_to(elements.address(f"/twins/{twin_id}"))
 
-        await confirm(visit, f"Create {name}", actions.submit(creation), verb="Create", then=leave)
+        await confirm(visit, f"Create {name}?", actions.submit(creation), verb="Create", then=leave)
 
     with inputs.form(submit):
         elements.field("Name of the twin", "name", required=True, autocomplete="off")

@@ -112,7 +112,7 @@ async def _attach_first(
     action = attach(
         request.twin_id, photo.content, name=name, media_type=photo.media_type, readers=subjects
     )
-    title, details = "Step 1 of 2: attach the photo", partial(closing.preview, photo)
+    title, details = "Attach the photo? (Step 1 of 2)", partial(closing.preview, photo)
     await confirm(visit, title, action, verb="Attach it", then=then, details=details)
 
 

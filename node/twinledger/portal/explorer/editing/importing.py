@@ -362,11 +362,12 @@ def _result(result: ImportResult) -> None:
     with elements.card("Done", classes="stack"):
         with elements.line(f"Recorded {result.recorded}"):
             if result.transactions:
-                elements.text(f", in {plural(result.transactions, 'transaction')} up to ")
-                elements.block_link(result.height)
+                elements.text(", in ")
+                count = plural(result.transactions, "transaction")
+                elements.link(count, f"/blocks/{result.height}")
             elements.text(".")
         for each in result.firings:
-            elements.line(each.sentence(is_done=True))
+            elements.line(advice.in_browser(each.sentence(is_done=True)))
         if result.rejections:
             elements.alarm("The ledger rejected a part of it.")
             _lines([*map(str, result.rejections)])

@@ -117,7 +117,7 @@ async def open_form(visit: Visit, twin_id: str) -> None:
             raise inputs.missing("write a note, or choose a photo")
         action = actions.attach_all(twin_id, note.files, readers=note.readers)
         await confirm(
-            visit, title, action, verb="Add", then=entered.finish, details=note.add_details
+            visit, f"{title}?", action, verb="Add", then=entered.finish, details=note.add_details
         )
 
     title = f"Add a note or a photo to {twin_id}"

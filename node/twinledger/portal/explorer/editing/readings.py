@@ -107,7 +107,7 @@ async def _open_form(
         action = replace(action, consent=consent)
         verb = "Withdraw" if is_withdrawn else "Correct"
         rows = [wording.Row(f"Recorded for {when}", _text(model, key, sample))]
-        details, title = partial(wording.add_rows, rows), f"{verb} a reading of {twin_id}"
+        details, title = partial(wording.add_rows, rows), f"{verb} a reading of {twin_id}?"
         await confirm(visit, title, action, verb=verb, details=details, is_private=is_private)
 
     with inputs.dialog(visit, f"Correct a reading of {twin_id}"):

@@ -9,6 +9,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.acting.confirmation import confirm
+from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.editing import commands, inputs, notes, readings, values
 from twinledger.portal.explorer.editing.rights import Rights
 from twinledger.portal.explorer.elements import Tag
@@ -66,7 +67,13 @@ async def _open_transfer(visit: Visit, twin_id: str) -> None:
             raise inputs.missing("choose the new owner, and give a reason")
         sale = transfer(twin_id, member, keep_custody=fields.get("thing") == "stays")
         action = ask_approval(sale, reason)
-        await confirm(visit, f"Transfer {twin_id} to {member}", action, verb="Offer it")
+        await confirm(
+            visit,
+            f"Offer {twin_id} to {capital(member)}, as its new owner?",
+            action,
+            verb="Offer it",
+            covered=["RULE_FOLLOWS"],
+        )
 
     with inputs.dialog(visit, f"Change the owner of {twin_id}"):
         if not (members := await visit.ask(_other_members, twin_id)):

@@ -200,7 +200,8 @@ class _ValueForm:
         update = actions.update(self._id, [operations.delete_property(path, Section(section))])
         mark = self._seen.get(self._key, self._drawn).mark
         action = actions.if_unchanged(update, self._id, self._key, mark)
-        await confirm(self._visit, f"Remove a value of {self._id}", action, verb="Remove")
+        title = f"Remove {self._model.name(self._key)} of {self._id}?"
+        await confirm(self._visit, title, action, verb="Remove")
 
     async def _submit(self, fields: forms.Fields) -> None:
         key = self._key
@@ -222,8 +223,13 @@ class _ValueForm:
         action = actions.if_unchanged(update, self._id, key, stored.mark)
         action = actions.if_model(action, self._id, self._model.model)
         row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
-        details = partial(wording.add_rows, [row]) if is_private else None
-        await confirm(self._visit, f"Change {self._id}", action, verb="Save", details=details)
+        rows = [row] if is_private else []
+        if stored.value is not ABSENT:
+            old = shortened(wording.whole(self._model, key, stored.value), _QUOTED_MAX)
+            rows.insert(0, wording.Row(f"{self._model.name(key)} until now", old))
+        details = partial(wording.add_rows, rows)
+        title = f"Change {self._id}?"
+        await confirm(self._visit, title, action, verb="Save", details=details)
 
     async def _record(self, key: str, value: Any, audience: str | None) -> None:
         privacy = AS_BOUND if audience is None else self._audiences.get(audience)
@@ -235,7 +241,7 @@ class _ValueForm:
         action = actions.if_model(action, self._id, self._model.model)
         row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
         await confirm(
-            self._visit, f"Record a reading of {self._id}", action, verb="Record", samples=[row]
+            self._visit, f"Record a reading of {self._id}?", action, verb="Record", samples=[row]
         )
 
     async def _unchanged(self, key: str) -> Stored:

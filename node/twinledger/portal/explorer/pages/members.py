@@ -130,8 +130,7 @@ async def show_members(visit: Visit) -> None:
     needed = Quorums.of(agreed).certifying
     subtitle = f"A block is certified once {needed} of the {len(agreed.members)} have signed it."
     with frame.heading("Members", f"{subtitle} {_protocol_text(protocol, newest.height)}").actions:
-        elements.link("Approvals", "/approvals", "button")
-        elements.link("Proposals", "/proposals", "button")
+        elements.link("Votes", "/proposals", "button")
     with elements.line(classes="cards"):
         for member in agreed.members:
             _member(visit, member, newest, delegates.get(member.name, []))
@@ -191,6 +190,12 @@ def title_of(change: Change) -> str:
             return f"Let sign-offs be changed without {member}"
 
 
+def further_meaning(detail: ProposalDetail) -> list[str]:
+    """Returns the sentences of its meaning, unless its title is the only one."""
+    is_setting = isinstance(detail.proposal.change, ChangeRules)
+    return [] if is_setting and not detail.meaning[1:] else [*detail.meaning]
+
+
 def _status(detail: ProposalDetail) -> None:
     tone: Tone = "attention" if detail.status == "open" else ""
     elements.badge(detail.status, tone)
@@ -200,26 +205,23 @@ async def show_proposals(visit: Visit) -> None:
     """Fills the list of proposals."""
     after = visit.parameter("after") or None
     page = await visit.ask(consortium.proposals, limit=_PAGE, after=after)
-    frame.heading(
-        "Proposals", "The members vote on who belongs to the ledger, and on its settings."
-    )
+    frame.heading("Votes", "The members vote on who belongs to the ledger, and on its settings.")
     with elements.card():
         if not page.items:
             advice = "An admin of any member can propose to admit a company or to change a setting."
             elements.empty("Nobody has proposed anything yet.", advice)
-        for detail in page.items:
+        for detail in sorted(page.items, key=lambda each: each.status != "open"):
             proposal = detail.proposal
             with elements.line(classes="entry"):
-                elements.note(f"No. {proposal.number}").classes("when")
                 with elements.line(classes="grows"):
                     elements.link(
                         title_of(proposal.change), f"/proposals/{proposal.number}", "name"
                     )
                     if proposal.reason:
                         elements.line(f"“{shortened(proposal.reason, _REASON_MAX)}”", "note exact")
-                    elements.note(
-                        f"by {words.authors([proposal.proposer])}; {votes_text(proposal)}"
-                    )
+                    until = f"; open until {words.moment(proposal.expires_at_us)}"
+                    by = f"By {words.authors([proposal.proposer])}; {votes_text(proposal)}"
+                    elements.note(by + until * (detail.status == "open"))
                 _status(detail)
     sentences.more(visit, page.next, "Older", "Newest")
 
@@ -246,7 +248,7 @@ async def show_proposal(visit: Visit) -> None:
 
 def _page(visit: Visit, detail: ProposalDetail, agreed: Consortium, reader: IdentityRecord) -> None:
     proposal = detail.proposal
-    subtitle = f"Proposal {proposal.number}, made by {words.authors([proposal.proposer])}."
+    subtitle = f"Proposed by {words.authors([proposal.proposer])}."
     heading = frame.heading(title_of(proposal.change), subtitle, above=frame.section("Proposals"))
     with heading.badges:
         _status(detail)
@@ -263,9 +265,9 @@ def _page(visit: Visit, detail: ProposalDetail, agreed: Consortium, reader: Iden
             if proposal.reason:
                 with elements.card("Reason", "in the proposer's words"):
                     elements.line(proposal.reason, "exact")
-            _plan(detail)
             if detail.status == "open":
                 _own_vote(visit, detail, reader)
+            _plan(detail)
             _heights(proposal)
         with narrow:
             _votes(detail, agreed)
@@ -288,17 +290,19 @@ def vote_buttons(visit: Visit, detail: ProposalDetail) -> None:
     proposal = detail.proposal
 
     def details() -> None:
-        elements.line("A company has one vote, and cannot take it back.")
-        Tag("h3", text="What happens if it passes")
-        terms = proposed_terms(proposal.change).items()
-        wording.add_rows([*map(wording.Row, detail.meaning), *starmap(wording.Row, terms)])
+        # Nobody can check a newcomer by its name alone.
+        terms = proposed_terms(proposal.change) if isinstance(proposal.change, AdmitMember) else {}
+        sentences = [f"{title_of(proposal.change)}.", *further_meaning(detail)]
+        wording.add_rows([*map(wording.Row, sentences), *starmap(wording.Row, terms.items())])
         if proposal.reason:
             wording.add_reason(proposal.reason, proposal.proposer)
+        elements.line("A company has one vote, and cannot take it back.")
 
     async def vote(verb: str, *, approves: bool) -> None:
         action = agreements.vote(proposal.number, proposal.plan, approves=approves)
-        title = f"{verb} proposal {proposal.number}: {title_of(proposal.change)}"
-        await confirm(visit, title, action, verb=f"{verb} it", details=details)
+        title = f"{verb} this proposal?"
+        exact = partial(elements.facts, proposed_terms(proposal.change))
+        await confirm(visit, title, action, verb=f"{verb} it", details=details, folded=exact)
 
     if can_sign(visit.request):
         with elements.line(classes="beside"):
@@ -307,15 +311,14 @@ def vote_buttons(visit: Visit, detail: ProposalDetail) -> None:
 
 
 def _heights(proposal: Proposal) -> None:
-    with elements.card("In the ledger"):
+    with elements.details("Its number, blocks and hash"), elements.card():
+        elements.facts({"number": str(proposal.number)})
         for label, height in (("made", proposal.height), ("decided", proposal.decided_height)):
             if height:
                 with elements.fact(f"{label} in"):
                     elements.block_link(height)
-        if not proposal.decided_height:
-            elements.facts({"open until": words.moment(proposal.expires_at_us)})
-        with elements.details("The hash of the plan, which a vote names"):
-            Tag("pre", text=proposal.plan.hex())
+        elements.note("The hash of the plan, which a vote names:")
+        Tag("pre", text=proposal.plan.hex())
 
 
 def _votes(detail: ProposalDetail, agreed: Consortium) -> None:
@@ -327,6 +330,8 @@ def _votes(detail: ProposalDetail, agreed: Consortium) -> None:
     with elements.card("Votes", needed):
         labels = {True: "for", False: "against", None: "has not voted"}
         elements.facts({name: labels[votes.get(name)] for name in sorted(voters)})
+        if not detail.proposal.decided_height:
+            elements.facts({"open until": words.moment(detail.proposal.expires_at_us)})
 
 
 def _plan(detail: ProposalDetail) -> None:

@@ -5,15 +5,17 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from twinledger.ledger.escapes import escape_path
+from twinledger.ledger.names import is_rule_version
 from twinledger.mirror.alarms import coverage, queries
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import AlarmClosing, AlarmFilter, AlarmGroup, RaisedAlarm
 from twinledger.mirror.episodes.alarm_rows import AlarmState
-from twinledger.mirror.reading import consortium, contents, details
+from twinledger.mirror.reading import consortium, contents, custody, details
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
-from twinledger.portal.explorer import elements, frame, viewer_zone, words
-from twinledger.portal.explorer.acting import advice, closing
+from twinledger.portal.explorer import conditions, elements, frame, vocabulary, words
+from twinledger.portal.explorer.acting import advice, closing, rule_terms
+from twinledger.portal.explorer.acting.wording import capital, without_versions
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import corrected, episodes, sentences, twin_contents
 from twinledger.portal.explorer.visit import Region, Visit
@@ -44,6 +46,8 @@ class Listed:
         files: The files that came with closings, by the twin and version of each alarm.
         corrections: By the same keys, the sentence for an event without an episode whose reading
             was corrected.
+        triggers: What the rule of an alarm looks for, by twin and rule.
+        custodians: Who has each twin with an open alarm now.
     """
 
     groups: Sequence[AlarmGroup]
@@ -54,6 +58,8 @@ class Listed:
     closable: frozenset[tuple[str, str]]
     files: Mapping[tuple[str, int], ContentDetail]
     corrections: Mapping[tuple[str, int], str]
+    triggers: Mapping[tuple[str, str], str]
+    custodians: Mapping[str, str]
 
 
 def _listed(
@@ -85,7 +91,19 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
         if each.rule and each.firings and not each.correction
     ]
     corrections = {each: corrected.of_alarm(view, *each) for each in by_rules}
-    return Listed(groups, None, (), retired, can_close, closable, files, corrections)
+    custodians = {
+        twin_id: leg.member
+        for twin_id in {each for each, _ in keys}
+        for leg in custody.of_twin(view, twin_id, limit=1).items
+    }
+    triggers = {
+        (it.twin_id, it.rule): conditions.trigger(view, it, vocabulary.of_twin(view, it.twin_id))
+        for it in (each.latest or each.newest for each in groups)
+        if it.rule
+    }
+    return Listed(
+        groups, None, (), retired, can_close, closable, files, corrections, triggers, custodians
+    )
 
 
 def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> Listed:
@@ -144,23 +162,33 @@ def _is_filtered(where: AlarmFilter) -> bool:
 
 
 def _list(visit: Visit, where: AlarmFilter, listed: Listed) -> None:
-    elements.warnings(listed.warnings)
+    elements.warnings(map(advice.in_browser, listed.warnings))
     title = _VIEWS[_shown(where)]
-    with elements.card(title, f"the newest first, times in {viewer_zone.name()}"):
+    with elements.card(classes="inbox"):
         if not listed.groups:
             kind = title.lower()
             matching = " meets this filter" * _is_filtered(where)
             elements.empty(f"No {kind} alarm that you may read{matching}.")
-        for each in listed.groups:
-            entry(visit, each, listed, names_twin=True)
+        entries(visit, listed, names_twin=True)
     sentences.more(visit, listed.cursor, "Older", "Newest")
+
+
+def holds(group: AlarmGroup) -> bool:
+    """Returns whether the cause of an open group goes on."""
+    alarm = group.latest or group.newest
+    return bool(alarm.holds) and alarm.state is AlarmState.OPEN
+
+
+def entries(visit: Visit, listed: Listed, *, names_twin: bool) -> None:
+    """Adds the groups whose cause goes on, and then the others."""
+    for each in sorted(listed.groups, key=lambda group: not holds(group)):
+        entry(visit, each, listed, names_twin=names_twin)
 
 
 def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) -> None:
     """Adds a group of alarms, with its closing or the means to close it."""
     alarm = group.latest or group.newest
-    with elements.line(classes="entry update"):
-        sentences.when(alarm.time_us)
+    with elements.line(classes="entry"):
         with elements.line(classes="grows"):
             if names_twin:
                 elements.twin_link(alarm.twin_id, retired=alarm.twin_id in listed.retired)
@@ -168,8 +196,9 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             elements.text(alarm.name, "value")
             elements.text(_value_text(alarm))
             if alarm.explanation:
-                elements.line(alarm.explanation)
-            _episode(alarm)
+                elements.line(without_versions(alarm.explanation))
+            _episode(alarm, listed.triggers.get((alarm.twin_id, alarm.rule or ""), ""))
+            _holders(alarm, listed.custodians.get(alarm.twin_id) if names_twin else None)
             _source(group)
             correction = listed.corrections.get((alarm.twin_id, alarm.version))
             if correction := alarm_sentences.correction(alarm) or correction:
@@ -188,12 +217,19 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             elements.link(f"{group.count:,} open", address, "badge attention fixed-size")
 
 
-def _episode(alarm: RaisedAlarm) -> None:
-    figures = alarm_sentences.figures(alarm, words.moment)
-    if (status := alarm_sentences.status(alarm)) or figures:
-        with elements.line(figures[:1].upper() + figures[1:] + " " * bool(figures)):
-            if status:
-                elements.text(f"({status})", "attention" if alarm.holds else "quiet")
+def _episode(alarm: RaisedAlarm, trigger: str) -> None:
+    figures = alarm_sentences.figures(alarm, words.moment) or f"on {words.moment(alarm.time_us)}"
+    with elements.line(capital(f"{trigger}: {figures} " if trigger else f"{figures} ")):
+        if status := alarm_sentences.status(alarm):
+            elements.text(f"({status})", "attention name" if alarm.holds else "quiet")
+
+
+def _holders(alarm: RaisedAlarm, present: str | None) -> None:
+    is_unmoved = {each.member for each in alarm.custodians} == {present}
+    then = "" if is_unmoved else capital(alarm_sentences.custody(alarm))
+    now = f"{capital(present)} {'had it then, and ' * is_unmoved}has it now." if present else ""
+    if then or now:
+        elements.line(f"{then} {now}".strip())
 
 
 def _means_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
@@ -217,18 +253,22 @@ def _closing(visit: Visit, closed: AlarmClosing, file: ContentDetail | None) -> 
 def _value_text(alarm: RaisedAlarm) -> str:
     if alarm.value_left_out:
         return " (a large value, which the twin's history has)"
-    return "" if alarm.value is None or alarm.explanation else f" ({words.exact(alarm.value)})"
+    has_peak = alarm.episode is not None and alarm.episode.peak is not None
+    is_shown = alarm.value is not None and not alarm.explanation and not has_peak
+    return f" ({words.exact(alarm.value)})" if is_shown else ""
 
 
 def _source(group: AlarmGroup) -> None:
     alarm = group.latest or group.newest
     origin = alarm.origin
     with elements.note():
-        elements.authors("the newest by " if group.count > 1 else "by ", origin.authors, ", ")
-        if alarm.firings or alarm.explanation:
-            elements.block_link(origin.height).classes("subtle")
+        elements.text("The newest by " if group.count > 1 else "By ")
+        if origin.authors and is_rule_version(origin.authors[0]):
+            rule_terms.link(origin.authors[0])
         else:
-            elements.text("from private readings" if alarm.is_private else "from the readings")
+            elements.link(words.authors(origin.authors), f"/blocks/{origin.height}", "subtle")
+        if not (alarm.firings or alarm.explanation):
+            elements.text(", from private readings" if alarm.is_private else ", from the readings")
         if alarm.rule and (alarm.episode or alarm.correction or alarm.is_outdated):
             elements.text(", ")
             elements.link("episodes", episodes.address(alarm.rule, alarm.twin_id))
@@ -270,12 +310,13 @@ def of_twin(view: View, twin_id: str) -> Listed:
 
 def twin_card(visit: Visit, twin_id: str, listed: Listed) -> None:
     """Adds a twin's open alarms if it has any, and what was not checked."""
-    elements.warnings(it for it in listed.warnings if it.startswith(coverage.NOT_CHECKED))
+    elements.warnings(
+        advice.in_browser(it) for it in listed.warnings if it.startswith(coverage.NOT_CHECKED)
+    )
     if not listed.groups:
         return
     with elements.card("Open alarms", "now, whatever time the slider shows"):
-        for each in listed.groups:
-            entry(visit, each, listed, names_twin=False)
+        entries(visit, listed, names_twin=False)
         if listed.cursor:
             with elements.line(classes="entry note"):
                 elements.link("There are more", elements.address("/alarms", {"twin": twin_id}))

@@ -11,12 +11,12 @@ from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
-from twinledger.portal.explorer.acting import advice, forms, wording
+from twinledger.portal.explorer.acting import advice, forms, rule_terms, wording
 from twinledger.portal.explorer.acting.confirmation import confirm
 from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.pages.acting import offers
 from twinledger.portal.explorer.pages.acting.offers import Condition, twins_text
-from twinledger.portal.explorer.pages.rules import explanation_of, text_and_sentences
+from twinledger.portal.explorer.pages.rules import explanation_of
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements
 from twinledger.portal.web.principals import can_sign
@@ -49,20 +49,27 @@ def following(view: View, approval: ApprovalDetail) -> list[Following]:
     return listed
 
 
-def add_following(listed: list[Following]) -> None:
-    """Adds an entry for each rule that comes with a twin."""
+def add_following(listed: list[Following], *, names_twins: bool = True) -> None:
+    """Adds the terms of each rule that comes with a twin."""
     for each in listed[:_RULES_MAX]:
-        with elements.line(classes="entry"), elements.line(classes="grows stack close"):
-            with elements.line():
-                elements.rule_link(each.name, "name")
-                elements.text(f" comes with {twins_text(each.twin_ids)}")
+        with elements.line():
+            rule_terms.link(each.name, "value")
+            elements.text(f" stays with {twins_text(each.twin_ids) if names_twins else 'it'}. ")
             if each.version is None:
-                elements.line("The ledger has no such rule.", "attention")
+                elements.text("The ledger has no such rule.", "attention")
             else:
-                text_and_sentences(each.version, each.explanation)
+                elements.text(rule_terms.gist(each.version, each.explanation))
     if len(listed) > _RULES_MAX:
         more = plural(len(listed) - _RULES_MAX, "more rule")
-        elements.line(f"The REST interface lists {more}.", "entry attention")
+        elements.line(f"It lists {more}, which its exact changes name.", "attention")
+
+
+def add_texts(listed: list[Following]) -> None:
+    """Adds those rules whole."""
+    for each in listed:
+        if each.version:
+            elements.line(f"{each.name} comes with {twins_text(each.twin_ids)}", "name")
+            rule_terms.text_and_sentences(each.version, each.explanation)
 
 
 def headline(view: View, approval: ApprovalDetail) -> str:
@@ -102,15 +109,19 @@ def buttons(visit: Visit, approval: ApprovalDetail, condition: Condition | None)
             elements.button("Accept with a reservation…", reserve)
 
 
-def _terms(view: View, approval: ApprovalDetail) -> tuple[str, list[wording.Row], list[Following]]:
-    rows = wording.rows_with_present(view, approval.operations)
+def rule_changes(approval: ApprovalDetail) -> list[wording.Row]:
+    """Returns a sentence for each rule that would end or begin to bind a twin."""
+    texts = list[str]()
     for each in approval.rule_changes:
         if not each.known:
-            rows.append(
-                wording.Row(f"Which rules would end or begin for {each.twin_id} is hidden.")
-            )
-        rows += [wording.Row(f"{it} would no longer bind {each.twin_id}.") for it in each.ending]
-        rows += [wording.Row(f"{it} would begin to bind {each.twin_id}.") for it in each.starting]
+            texts.append(f"Which rules would end or begin for {each.twin_id} is hidden.")
+        for verb, ids in (("no longer bind", each.ending), ("begin to bind", each.starting)):
+            texts += [f"{rule_terms.name(it)} would {verb} {each.twin_id}." for it in ids]
+    return [*map(wording.Row, texts)]
+
+
+def _terms(view: View, approval: ApprovalDetail) -> tuple[str, list[wording.Row], list[Following]]:
+    rows = wording.rows_with_present(view, approval.operations)
     return headline(view, approval), rows, following(view, approval)
 
 
@@ -124,22 +135,37 @@ async def _approve(
             advice.problem(error)
         return
     is_offer = bool(condition and condition.question)
+    is_plain = is_offer and offers.is_plain(approval)
 
     def details() -> None:
         if not is_offer:
+            elements.line(title)
+        if condition:
+            offers.add_decisive(condition)
+        if is_offer:
+            offers.add_terms(approval, with_reason=False)
+        else:
             wording.add_reason(approval.reason, approval.asked.authors[0])
-            elements.Tag("h3", text="What happens once enough have approved")
-        wording.add_rows(rows)
-        add_following(listed)
+        wording.add_rows([*(() if is_plain else rows), *rule_changes(approval)])
+        add_following(listed, names_twins=not is_plain or len(approval.twins) > 1)
+
+    def folded() -> None:
+        if is_offer:
+            wording.add_reason(approval.reason, approval.asked.authors[0])
+        wording.add_rows(rows if is_plain else ())
+        add_texts(listed)
         wording.add_exact(approval.operations, "The exact changes that you approve")
 
     seen = condition.inspection.seen if condition else None
     action = agreements.approve(
         visit.mirror, approval.number, approval.hash, seen=seen, reservation=reservation
     )
-    lead = partial(offers.add_alarms, condition) if condition else None
-    verb = "Accept" if is_offer else "Approve"
-    await confirm(visit, title, action, verb=verb, details=details, lead=lead)
+    covered = ["RULE_FOLLOWS"] * bool(listed) + ["ALARM_OPEN"] * bool(condition)
+    covered += ["RULE_NEEDS_GRANTS"] * is_offer  # about future twins; these get their own warning
+    question, verb = (title, "Accept") if is_offer else ("Approve this request?", "Approve")
+    await confirm(
+        visit, question, action, verb=verb, details=details, folded=folded, covered=covered
+    )
 
 
 def _reserve(visit: Visit, approval: ApprovalDetail, condition: Condition) -> None:
@@ -161,13 +187,14 @@ def _reserve(visit: Visit, approval: ApprovalDetail, condition: Condition) -> No
 
 def _decline(visit: Visit, approval: ApprovalDetail, verb: str = "Decline") -> None:
     def details() -> None:
-        elements.line(f"It asks to {approval.first_sentence}. You cannot approve it afterwards.")
+        asked = wording.without_versions(approval.first_sentence)
+        elements.line(f"It asks to {asked}. You cannot approve it afterwards.")
 
     async def submit(fields: forms.Fields) -> None:
         action = agreements.decline(approval.number, forms.one_line(fields.get("reason", "")))
         await confirm(visit, f"{title}?", action, verb=verb, details=details)
 
-    title = f"Decline approval {approval.number}" if verb == "Decline" else "Refuse the offer"
+    title = "Decline this request" if verb == "Decline" else "Refuse the offer"
     dialog = Dialog(visit.overlay, title)
     with dialog.body:
         dialog.heading(title)

@@ -11,14 +11,13 @@ from twinledger.mirror.approvals.answers import (
     ApprovalDetail,
     ApprovalSummary,
     PartyAnswer,
-    RuleChanges,
     SeatStatus,
     Standing,
 )
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import claims, elements, frame, verifying, words
-from twinledger.portal.explorer.acting import advice
+from twinledger.portal.explorer.acting import advice, wording
 from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.elements import Tag, Tone
 from twinledger.portal.explorer.pages import sentences
@@ -30,12 +29,12 @@ from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import Origin
 
 _LABEL_STAYS: Final = "A printed label keeps working, and shows only what the new owner chooses."
-_POLICY_STAYS: Final = "Its access rules and sign-offs stay, so others may keep rights to it."
+_POLICY_STAYS: Final = "Others keep the rights that they have to it, and its sign-offs stay."
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5
 _REASON_MAX: Final = 160
 _VIEWS: Final = {"": "All", "open": "Open", "waiting": "Waiting for you"}
-_TONES: Final[dict[Standing, Tone]] = {Standing.OPEN: "attention", Standing.EXECUTED: "proven"}
+_TONES: Final[dict[Standing, Tone]] = {Standing.OPEN: "attention"}
 _ANSWERS: Final = {
     SeatStatus.UNANSWERED: "has not answered",
     SeatStatus.APPROVED: "approved",
@@ -78,19 +77,28 @@ def _list(visit: Visit, approvals: tuple[ApprovalSummary, ...], cursor: str | No
                 "You see those that you asked for or answered, and those of twins you may read."
             )
             elements.empty("There are none that you may see.", advice)
-        for each in approvals:
+        for each in sorted(approvals, key=_urgency):
             with elements.line(classes="entry update"):
-                elements.note(f"No. {each.number}").classes("when")
+                sentences.when(each.asked.block_time_us)
                 _entry(each)
                 _status(each)
     sentences.more(visit, cursor, "Older", "Newest")
 
 
-def _entry(approval: ApprovalSummary) -> None:
+def _urgency(approval: ApprovalSummary) -> tuple[bool, bool]:
+    return not approval.waits_for_you, approval.status is not Standing.OPEN
+
+
+def summary(approval: ApprovalSummary) -> str:
+    """Returns its first change in short, and how many more there are."""
     others = approval.operation_count - 1
     rest = f", and {plural(others, 'more change')}" if others else ""
+    return wording.without_versions(approval.first_sentence) + rest
+
+
+def _entry(approval: ApprovalSummary) -> None:
     with elements.line(classes="grows"):
-        elements.approval_link(approval.number, capital(approval.first_sentence) + rest, "name")
+        elements.approval_link(approval.number, capital(summary(approval)), "name")
         reason = shortened(approval.reason, _REASON_MAX)
         elements.note(f"{words.authors(approval.asked.authors)} asks: “{reason}”")
         if approval.status is Standing.OPEN:
@@ -152,6 +160,22 @@ def _with_rules(view: View, number: int) -> tuple[ApprovalDetail, list[answering
     return approval, answering.following(view, approval)
 
 
+def offer(
+    visit: Visit,
+    approval: ApprovalDetail,
+    following: list[answering.Following],
+    condition: Condition,
+) -> None:
+    """Adds what decides an approval that has a `question`, its answers, and its twins' values."""
+    offers.add_decisive(condition)
+    offers.add_terms(approval)
+    answering.add_following(following, names_twins=len(approval.twins) > 1)
+    answering.buttons(visit, approval, condition)
+    offers.add_values(condition)
+    asker, until = words.authors(approval.asked.authors[:1]), words.moment(approval.expires_at_us)
+    elements.note(f"Offered by {asker}; open until {until}")
+
+
 def _page(
     visit: Visit,
     approval: ApprovalDetail,
@@ -162,19 +186,17 @@ def _page(
         frame.heading(condition.question, above=frame.section("Inbox"))
         _alarm(approval)
         with elements.card(classes="stack close narrow"):
-            offers.add_condition(condition)
-            offers.add_terms(approval)
-            answering.buttons(visit, approval, condition)
+            offer(visit, approval, following, condition)
         if advice.why_no_buttons(visit):
             _how_to_answer(visit, approval, condition)
-        with elements.details(f"All details of approval {approval.number}", "whole"):
+        with elements.details("All details", "whole"):
             _details(visit, approval, following, None, asks=False)
         return
     asked = approval.asked
     subtitle = (
         f"Asked for by {words.authors(asked.authors)} on {words.moment(asked.block_time_us)}."
     )
-    title = f"Approval {approval.number}"
+    title = shortened(capital(summary(approval)), _REASON_MAX)
     heading = frame.heading(title, subtitle, above=frame.section("Approvals"))
     with heading.badges:
         _status(approval)
@@ -201,14 +223,13 @@ def _details(
         with wide:
             if condition:
                 with elements.card("Condition"), elements.line(classes="stack close"):
-                    offers.add_condition(condition)
+                    offers.add_decisive(condition)
+                    offers.add_values(condition)
             with elements.card("Reason", "in the asker's words"):
                 elements.line(approval.reason, "exact")
             _operations(visit, approval)
-            if following:
-                with elements.card("Rules that come with the twin", "they will bind its new owner"):
-                    answering.add_following(following)
-            _rules(approval.rule_changes)
+            if approval.rule_changes:
+                _rules(approval, following)
             if asks:
                 _how_to_answer(visit, approval, condition)
         with narrow:
@@ -237,40 +258,30 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
     with elements.card("What was done" if done else "What it asks to do", plural(total, "change")):
         for index in indexes:
             with elements.line(classes="entry"), elements.line(classes="grows"):
-                elements.line(f"{capital(approval.sentences[index])}.")
-                if not done and approval.operations[index].HasField("transfer_twin"):
+                sentence, operation = approval.sentences[index], approval.operations[index]
+                if is_sale := operation.HasField("transfer_twin"):
+                    sentence = wording.without_versions(sentence)
+                elements.line(f"{capital(sentence)}.")
+                if not done and is_sale:
                     elements.line(f"{_POLICY_STAYS} {_LABEL_STAYS}", "note")
                 with elements.details("exactly, as JSON"):
-                    Tag("pre", text=json.dumps(operation_json(approval.operations[index])))
+                    Tag("pre", text=json.dumps(operation_json(operation)))
     following = str(first + _PAGE) if first + _PAGE < total else None
     sentences.more(visit, following, "More changes", "First page", "from")
 
 
-def _rules(changes: tuple[RuleChanges, ...]) -> None:
-    noted = [each for each in changes if each.ending or each.starting or not each.known]
-    if not changes:
-        return
-    with elements.card("Rules that would end or begin"):
-        if not noted:
-            elements.line("None.")
-        for each in noted[:_PAGE]:
-            with elements.line(classes="entry"), elements.line(classes="grows"):
-                _rules_of_twin(each)
-        if len(noted) > _PAGE:
-            more = plural(len(noted) - _PAGE, "more twin")
-            elements.line(f"The REST interface lists those of {more}.", "entry note")
-
-
-def _rules_of_twin(changes: RuleChanges) -> None:
-    if not changes.known:
-        elements.line(f"Unknown for {changes.twin_id}: you may not read it, or it is new.")
-        return
-    for verb, names in (("no longer bind", changes.ending), ("begin to bind", changes.starting)):
-        for rule in names:
-            with elements.line():
-                elements.rule_link(rule, "name")
-                elements.text(f" would {verb} ")
-                elements.twin_link(changes.twin_id)
+def _rules(approval: ApprovalDetail, following: list[answering.Following]) -> None:
+    changes = answering.rule_changes(approval)
+    with elements.card("Rules"), elements.line(classes="stack close"):
+        answering.add_following(following)
+        wording.add_rows(changes[:_PAGE])
+        if more := len(changes[_PAGE:]):
+            elements.line(f"You see {more:,} more before you sign.", "attention")
+        if following:
+            with elements.details("The rules in full", "rest"), elements.line(classes="stack"):
+                answering.add_texts(following)
+        elif not changes:
+            elements.line("None would end or begin.")
 
 
 def _seat(seat: PartyAnswer) -> None:
@@ -290,8 +301,8 @@ def _party(party: str) -> str:
 
 
 def _signed(origin: Origin) -> None:
-    elements.text(f"by {words.authors(origin.authors)}, {words.moment(origin.block_time_us)}, ")
-    elements.block_link(origin.height).classes("subtle")
+    elements.text(f"by {words.authors(origin.authors)}, ")
+    elements.link(words.moment(origin.block_time_us), f"/blocks/{origin.height}", "subtle")
 
 
 def _how_to_answer(visit: Visit, approval: ApprovalDetail, condition: Condition | None) -> None:
@@ -302,8 +313,11 @@ def _how_to_answer(visit: Visit, approval: ApprovalDetail, condition: Condition 
             else:
                 elements.line("It waits for no answer of yours.", "quiet")
         return
-    with elements.card("To approve it"), elements.line(classes="stack close"):
-        elements.line(f"{reason} A party can run this with its own profile:")
+    with elements.card("To approve it"):
+        elements.line(reason)
+        fold = elements.details("On a command line", "rest")
+    with fold, elements.line(classes="stack close"):
+        elements.note("A party can run this with its own profile:")
         command = Step.APPROVE.command(number=approval.number, hash=approval.hash.hex())
         Tag("pre", text=command, tabindex=0)
         elements.note("To read it first without trusting this mirror:")
@@ -312,8 +326,6 @@ def _how_to_answer(visit: Visit, approval: ApprovalDetail, condition: Condition 
 
 def _record(approval: ApprovalDetail) -> None:
     with elements.card("In the ledger"):
-        with elements.fact("asked in"):
-            elements.block_link(approval.asked.height)
         if approval.closed:
             with elements.fact(approval.status.value):
                 _signed(approval.closed)
@@ -328,5 +340,8 @@ def _record(approval: ApprovalDetail) -> None:
                     elements.twin_link(twin_id)
                 if len(approval.twins) > _ON_A_TWIN:
                     elements.text(f" and {len(approval.twins) - _ON_A_TWIN:,} more")
-        with elements.details("The hash that an approver signs"):
+        with elements.details("Its number, block and hash"):
+            elements.facts({"number": str(approval.number)})
+            with elements.fact("asked in"):
+                elements.block_link(approval.asked.height)
             Tag("pre", text=approval.hash.hex())

@@ -9,6 +9,7 @@ from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import HistoryEntry
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
+from twinledger.portal.explorer.acting import rule_terms
 from twinledger.portal.explorer.pages import firings, sentences
 from twinledger.portal.explorer.visit import Visit
 from twinledger.proofs.wording.phrases import listing
@@ -48,7 +49,7 @@ def twin_cards(visit: Visit, twin_id: str, answer: OfTwin) -> None:
 
 def _rule(visit: Visit, twin_id: str, bound: BindingRule, firing: ExplainedFiring | None) -> None:
     version = bound.rule
-    elements.rule_link(version.id, "name", twin=twin_id)
+    rule_terms.link(version.id, "name", twin=twin_id)
     with elements.note():
         firings.latest(visit, version, firing)
     terms = {

@@ -157,8 +157,8 @@ def _source(leg: Leg) -> None:
             elements.twin_link(leg.container)
             elements.text(". ")
         lead = "By a sale, signed" if leg.kind == CustodyKind.SALE else "Signed"
-        elements.text(f"{lead} by {words.authors(leg.origin.authors)}, ")
-        elements.block_link(leg.origin.height).classes("subtle")
+        text = f"{lead} by {words.authors(leg.origin.authors)}"
+        elements.link(text, f"/blocks/{leg.origin.height}", "subtle")
 
 
 def _report(member: str, report: CustodyReport) -> None:

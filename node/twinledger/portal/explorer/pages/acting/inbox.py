@@ -1,4 +1,4 @@
-"""The inbox: the approvals, votes, work orders, alarms and rules that wait for the viewer."""
+"""The inbox: what waits for the viewer, the most urgent first."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,7 +14,7 @@ from twinledger.mirror.reading.consortium import ProposalDetail
 from twinledger.mirror.reading.rules import RuleVersion, version
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, frame, words
-from twinledger.portal.explorer.acting import advice, waiting, wording
+from twinledger.portal.explorer.acting import advice, rule_terms, waiting, wording
 from twinledger.portal.explorer.acting.waiting import Waiting
 from twinledger.portal.explorer.pages import members, rules
 from twinledger.portal.explorer.pages.acting import (
@@ -49,6 +49,7 @@ class _Asked(NamedTuple):
     approval: ApprovalDetail
     headline: str
     rows: list[wording.Row]
+    following: list[answering.Following]
     condition: offers.Condition | None = None
 
 
@@ -73,8 +74,9 @@ class _Items(NamedTuple):
 def _items(view: View) -> _Items:
     keys = waiting.find(view)
     offered = [version(view, name) for name, _ in keys.offers]
+    asked = [_asked(view, queries.get(view, number)) for number in keys.approvals]
     return _Items(
-        [_asked(view, queries.get(view, number)) for number in keys.approvals],
+        sorted(asked, key=lambda each: each.approval.expires_at_us),
         [consortium.proposal(view, number) for number in keys.proposals],
         [(each, rules.explanation_of(each)) for each in offered],
         alarms.of_groups(view, keys.alarms),
@@ -87,7 +89,8 @@ def _items(view: View) -> _Items:
 
 def _asked(view: View, approval: ApprovalDetail) -> _Asked:
     rows = wording.rows_with_present(view, approval.operations[: _ROWS_MAX + 1], _ROWS_MAX + 1)
-    return _Asked(approval, answering.headline(view, approval), rows)
+    headline, following = answering.headline(view, approval), answering.following(view, approval)
+    return _Asked(approval, headline, rows, following)
 
 
 async def _load(visit: Visit) -> _Items:
@@ -120,22 +123,30 @@ def _draw(visit: Visit, items: _Items) -> None:
                 elements.empty("Nothing waits for you.", f"{subjects} appear here if you may act.")
     elif reason := advice.why_no_buttons(visit):
         elements.warnings([reason])
-    with _kind("Approvals", "approvals", items, items.asked):
-        for asked in items.asked:
-            _approval(visit, asked)
-    with _kind("Votes", "proposals", items, items.proposals):
-        for detail in items.proposals:
-            _proposal(visit, detail)
+    is_acute = any(map(alarms.holds, items.alarms.groups))
+    for add in (_alarms, _approvals) if is_acute else (_approvals, _alarms):
+        add(visit, items)
     with _kind("Work orders", "orders", items, items.orders):
         for order in items.orders:
             work_orders.entry(visit, order)
-    with _kind("Alarms", "alarms", items, items.alarms.groups):
-        for group in items.alarms.groups:
-            alarms.entry(visit, group, items.alarms, names_twin=True)
+    with _kind("Votes", "proposals", items, items.proposals):
+        for detail in items.proposals:
+            _proposal(visit, detail)
     with _kind("Offered rules", "offers", items, items.offers):
         for offer in items.offers:
             _offer(visit, *offer)
     _add_news(items)
+
+
+def _alarms(visit: Visit, items: _Items) -> None:
+    with _kind("Alarms", "alarms", items, items.alarms.groups):
+        alarms.entries(visit, items.alarms, names_twin=True)
+
+
+def _approvals(visit: Visit, items: _Items) -> None:
+    with _kind("Approvals", "approvals", items, items.asked):
+        for asked in items.asked:
+            _approval(visit, asked)
 
 
 def _add_news(items: _Items) -> None:
@@ -151,7 +162,7 @@ def _add_news(items: _Items) -> None:
 
 
 def _failed(approval: ApprovalDetail) -> None:
-    headline = f"{wording.capital(approval.status)}: {approval.first_sentence}"
+    headline = f"{wording.capital(approval.status)}: {approvals.summary(approval)}"
     with _item(headline, f"/approvals/{approval.number}"):
         if approval.obstacle:
             elements.line(f"{wording.capital(approval.obstacle)}.")
@@ -187,13 +198,11 @@ def _approval(visit: Visit, asked: _Asked) -> None:
     address = f"/approvals/{approval.number}"
     if condition and condition.question:
         with _item(condition.question, address):
-            offers.add_condition(condition)
-            offers.add_terms(approval)
-            answering.buttons(visit, approval, condition)
+            approvals.offer(visit, approval, asked.following, condition)
         return
     with _item(asked.headline, address, approval.reason):
         if condition:
-            offers.add_condition(condition)
+            offers.add_decisive(condition)
         wording.add_rows(
             wording.Row(shortened(label, _SENTENCE_MAX), value and shortened(value, _SENTENCE_MAX))
             for label, value in asked.rows[:_ROWS_MAX]
@@ -216,27 +225,20 @@ def _proposal(visit: Visit, detail: ProposalDetail) -> None:
     proposer = wording.capital(proposal.proposing_member)
     headline = f"{proposer} proposes: {members.title_of(proposal.change)}."
     with _item(headline, f"/proposals/{proposal.number}", proposal.reason):
-        for sentence in detail.meaning[:_ROWS_MAX]:
+        for sentence in members.further_meaning(detail)[:_ROWS_MAX]:
             elements.line(sentence)
         if detail.obstacle:
             elements.line(f"As things stand it cannot pass. {detail.obstacle}", "attention")
-        elements.note(
-            f"Proposal {proposal.number}; {members.votes_text(proposal)};"
-            f" open until {words.moment(proposal.expires_at_us)}"
-        )
+        until = words.moment(proposal.expires_at_us)
+        elements.note(f"{members.votes_text(proposal)}; open until {until}")
         members.vote_buttons(visit, detail)
 
 
 def _offer(visit: Visit, offered: RuleVersion, explanation: tuple[str, ...]) -> None:
-    member = wording.capital(offered.id.partition("/")[0])
-    with _item(f"{member} offers you the rule {offered.id}.", elements.rule_address(offered.id)):
-        for sentence in explanation[:_ROWS_MAX]:
-            elements.line(shortened(sentence, _SENTENCE_MAX))
-        elements.note(
-            "There is nothing to decline: unless you accept it, it changes nothing."
-            f" The inbox counts it for {words.duration(waiting.NEW_OFFER_US)}."
-        )
-        rules.accept_button(visit, offered, explanation)
+    with _item(f"Accept {rule_terms.name(offered.id)}?", elements.rule_address(offered.id)):
+        elements.line(rule_terms.gist(offered, explanation))
+        elements.note("Unless you accept it, it changes nothing.")
+        rule_terms.accept_button(visit, offered, explanation)
 
 
 def overview_link(keys: Waiting) -> None:

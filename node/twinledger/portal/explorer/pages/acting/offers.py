@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 from twinledger.ledger.names import member_of
 from twinledger.mirror.alarms import sentences
 from twinledger.mirror.approvals.answers import ApprovalDetail
-from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.view import View
-from twinledger.portal.explorer import elements, vocabulary, words
+from twinledger.portal.explorer import conditions, elements, vocabulary, words
 from twinledger.portal.explorer.acting import wording
 from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.elements import Tag
@@ -25,12 +25,15 @@ from twinledger.proofs.wording.phrases import listing, plural
 from twinledger.queries.handing_over import is_offered, moves_in
 from twinledger.twins.approvals import find_approval
 from twinledger.twins.reading import find_twin
+from twinledger.twins.rules.definitions import RESULTS
 
 PROTOCOL: Final = 3
 """The first protocol with custody and reservations."""
 _NAMED_MAX: Final = 5
 _VALUES_UNFOLDED: Final = 4
 _ALARMS_UNFOLDED: Final = 4
+_TRIGGER_MAX: Final = 40
+"""In place of a longer condition, a receiver reads the alarm's name and its worst value."""
 
 
 class Condition(NamedTuple):
@@ -39,12 +42,16 @@ class Condition(NamedTuple):
     Attributes:
         question: Its headline if it does nothing but offer them to the viewer; else empty.
         models: The words for their values, by the model's id.
+        marked: The keys that the rules of the open alarms set, such as `reported/quality`.
+        triggers: What each of those rules looks for, by twin and alarm.
     """
 
     inspection: Inspection
     question: str
     models: Mapping[str, Vocabulary]
     takes_reservation: bool
+    marked: frozenset[str]
+    triggers: Mapping[tuple[str, str], str]
 
 
 async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | None:
@@ -55,7 +62,14 @@ async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | No
     def described(view: View) -> Condition:
         models = vocabulary.of_models(view, (each.model for each in inspection.twins))
         is_new = consortium.protocol_in_force(view) >= PROTOCOL
-        return Condition(inspection, question(view, approval), models, is_new)
+        alarms = [(it.newest, x.model) for x in inspection.twins for it in x.alarms if it.newest]
+        raisers = map(rules.definitions(view), {it.rule for it, _ in alarms if it.rule})
+        marked = frozenset(key for each in raisers for key in each.protectable(RESULTS))
+        triggers = {
+            (it.twin_id, it.name): conditions.trigger(view, it, models[model])
+            for it, model in alarms
+        }
+        return Condition(inspection, question(view, approval), models, is_new, marked, triggers)
 
     return await visit.ask(described)
 
@@ -99,16 +113,20 @@ def question(view: View, approval: ApprovalDetail) -> str:
     twins = [find_twin(view.state, it.twin_id) if it.twin_id in known else None for it in moves]
     if {each and each.owner for each in twins} != {asker} or not all(it.twin_id for it in sales):
         return ""
-    its, it = ("its", "it") if len(moves) == 1 else ("their", "them")
-    text = f"Accept {things} from {capital(asker)}, as {its} new owner?"
-    if count := len({name for each in sales for name in each.rules}):
-        text += f" {'One rule comes' if count == 1 else f'{count:,} rules come'} with {it}."
-    return text
+    return f"Accept {things} from {capital(asker)}, as {'their' if moves[1:] else 'its'} new owner?"
 
 
-def add_alarms(condition: Condition) -> None:
+def is_plain(approval: ApprovalDetail) -> bool:
+    """Returns whether its `question` and `add_terms` say all that an offer does."""
+    sales = [each.transfer_twin for each in approval.operations]
+    times = {it.hand_over.observed_at_us for it in approval.operations}
+    has_terms = any(it.keeps_custody or it.HasField("observed_at_us") for it in sales)
+    return len(sales) <= _NAMED_MAX and len(times) == 1 and not has_terms
+
+
+def _alarms(condition: Condition) -> None:
     """Adds the open alarms, or that there are none, and why there may be more."""
-    inspection = condition.inspection
+    inspection, is_many = condition.inspection, len(condition.inspection.twins) > 1
     alarms = [(twin, each) for twin in inspection.twins for each in twin.alarms]
     hidden = [each.twin_id for each in inspection.twins if each.has_hidden_alarms]
     if not (alarms or hidden):
@@ -116,12 +134,21 @@ def add_alarms(condition: Condition) -> None:
         elements.line("No open alarm." if is_sure else "No open alarm that you can see.", "name")
     else:
         with Tag("div", "alarm stack close", role="status"):
+            for twin in (each for each in inspection.twins if each.alarms):
+                model, owner = condition.models[twin.model], f" of {twin.twin_id}" * is_many
+                for it in (each for each in twin.values if each.key in condition.marked):
+                    text = f"{capital(model.name(it.key))}{owner}: {model.value(it.key, it.value)}"
+                    elements.line(text, "name")
             for twin, each in alarms[:_ALARMS_UNFOLDED]:
-                _alarm(twin, each, names_twin=len(inspection.twins) > 1)
+                _alarm(condition, twin, each, names_twin=is_many)
             if rest := alarms[_ALARMS_UNFOLDED:]:
-                with elements.details(plural(len(rest), "more open alarm")):
+                names = listing(sorted({each.name for _, each in rest}))
+                things = twins_text([*dict.fromkeys(twin.twin_id for twin, _ in rest)])
+                with elements.details(
+                    f"{plural(len(rest), 'more open alarm')}: {names} of {things}"
+                ):
                     for twin, each in rest:
-                        _alarm(twin, each, names_twin=True)
+                        _alarm(condition, twin, each, names_twin=True)
             if hidden:
                 text = f"Some open alarms of {twins_text(hidden)} are hidden from you."
                 elements.line(f"{text} Ask the owner about them.", "name")
@@ -129,7 +156,9 @@ def add_alarms(condition: Condition) -> None:
         elements.line(warning, "note attention")
 
 
-def _alarm(twin: OfferedTwin, alarm: OfferedAlarm, *, names_twin: bool) -> None:
+def _alarm(
+    condition: Condition, twin: OfferedTwin, alarm: OfferedAlarm, *, names_twin: bool
+) -> None:
     subject = f"Open alarm of {twin.twin_id}" if names_twin else "Open alarm"
     times = f", {alarm.count:,} times" if alarm.count > 1 else ""
     with elements.line():
@@ -137,22 +166,19 @@ def _alarm(twin: OfferedTwin, alarm: OfferedAlarm, *, names_twin: bool) -> None:
         if (newest := alarm.newest) is None:
             elements.line(f"Raised on {words.moment(alarm.time_us)}.")
             return
-        figures = sentences.figures(newest, words.moment)
-        if not figures:
-            figures = f"raised on {words.moment(alarm.time_us)}"
-            if newest.value is not None and not newest.explanation:
-                figures += f", with the value {words.exact(newest.value)}"
-        status = sentences.status(newest)
-        elements.line(capital(figures) + (f" ({status})." if status else "."))
-        for text in (newest.explanation, sentences.custody(newest), sentences.correction(newest)):
+        trigger = condition.triggers[twin.twin_id, alarm.name]
+        cause = conditions.cause(newest, trigger if len(trigger) <= _TRIGGER_MAX else "")
+        for text in (cause, sentences.custody(newest), sentences.correction(newest)):
             if text:
-                elements.line(capital(text))
+                elements.line(capital(wording.without_versions(text)))
 
 
-def add_condition(condition: Condition) -> None:
-    """Adds the alarms, what stays behind, and the values, the newest first."""
-    add_alarms(condition)
+def add_decisive(condition: Condition) -> None:
+    """Adds the alarms, what comes along, and what stays behind."""
+    _alarms(condition)
     twins = condition.inspection.twins
+    if parts := [each.twin_id for each in twins if each.container]:
+        elements.line(f"With it: {twins_text(parts)}.")
     for twin in twins:
         if twin.parts_left:
             text = f"{twin.twin_id} contains {twins_text(twin.parts_left)}, which you do not get."
@@ -160,13 +186,15 @@ def add_condition(condition: Condition) -> None:
         if twin.stays_with:
             text = f"After the sale, {capital(twin.stays_with)} still has {twin.twin_id}."
             elements.line(text, "attention")
-    wholes = [each for each in twins if each.values or each.has_other_values]
+
+
+def add_values(condition: Condition) -> None:
+    """Adds the values, the newest first."""
+    wholes = [it for it in condition.inspection.twins if it.values or it.has_other_values]
     for twin in wholes:
         if wholes[1:]:
             elements.line(twin.twin_id, "name")
         _values(twin, condition.models[twin.model])
-    if parts := [each.twin_id for each in twins if each.container]:
-        elements.line(f"With it: {twins_text(parts)}.")
 
 
 def _values(twin: OfferedTwin, model: Vocabulary) -> None:
@@ -187,15 +215,13 @@ def _values(twin: OfferedTwin, model: Vocabulary) -> None:
         elements.note("Other values are large, private or hidden from you.")
 
 
-def add_terms(approval: ApprovalDetail) -> None:
+def add_terms(approval: ApprovalDetail, *, with_reason: bool = True) -> None:
     """Adds the giver's words and its stated time, for an approval that has a `question`."""
-    over, asker = approval.operations[0].hand_over, approval.asked.authors[0]
-    if reason := over.note if over.twin_id else approval.reason:
+    over = approval.operations[0].hand_over
+    if reason := over.note if over.twin_id else approval.reason * with_reason:
         wording.add_reason(reason)
     if over.HasField("observed_at_us"):
         since = words.moment(over.observed_at_us)
         elements.line(f"It counts as yours from {since} on.", "attention")
     if over.photo:
         elements.line("It has a photo, which the twin's page shows once you have accepted.")
-    until = words.moment(approval.expires_at_us)
-    elements.note(f"Offered by {words.authors([asker])}; open until {until}")
