@@ -1,6 +1,8 @@
 """Charts over time, in the viewer's zone. Text of the ledger is data to them, never a formatter."""
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from string import Template
 from typing import Any, Final, NamedTuple
 
 from nicegui import ui
@@ -14,13 +16,36 @@ DATA_COLOUR: Final = "#2b6a94"
 PREDICTED_COLOUR: Final = "#8a4fa3"
 GREY: Final = "#5d6b66"
 _ALARM_COLOUR: Final = "#d9730d"
+_LIMIT_COLOUR: Final = "#8a4b08"
 _LINE_COLOUR: Final = "#e9eeec"
 _LARGEST: Final = 1e300
 """ECharts cannot lay out an axis whose length overflows."""
 _DOTS_MAX: Final = 24
 _LABELS_MAX: Final = 5
-_FAR: Final = 5
-"""An old value is off the scale if it lies so many ranges of the other values away from them."""
+_FAR: Final = 10
+_FAR_LIMIT: Final = 100
+"""An old value or a limit is off the scale if it lies so many times the scale's size beyond it."""
+_OFF_SCALE: Final = " (off the scale)"
+_LABEL: Final = {
+    "fontSize": 12,
+    "textBorderColor": "#fff",
+    "textBorderWidth": 3,
+    ":formatter": "(item) => item.value[3]",
+}
+_SPAN: Final = Template("""({coordSys: grid, seriesIndex, dataIndex}, api) => {
+    const [x, end] = [0, 1].map((n) => api.coord([api.value(n), 0])[0]), width = end - x;
+    const text = getElement($chart).options.series[seriesIndex]?.data[dataIndex]?.name;
+    const shade = (opacity) => ({type: "rect", style: {fill: "#d9730d", opacity},
+        shape: {x, width: Math.max(width, 2), y: grid.y, height: grid.height}});
+    return $shape; }""")
+_SHADE, _FAINT = "shade(0.22)", "shade(0.08)"
+_STRIP: Final = """{type: "group", children: [
+    {type: "rect", shape: {x, width: Math.max(width - 2, 1), y: 2, height: 20, r: 3},
+        style: {fill: dataIndex % 2 ? "#d5dfe6" : "#e8eef2"}},
+    {type: "line", shape: {x1: x, x2: x, y1: 22, y2: grid.y + grid.height},
+        style: {stroke: dataIndex ? "#c3cdc9" : "none"}},
+    {type: "text", style: {text, x: x + 4, y: 7, width: Math.max(width - 8, 0), fill: "#17211e",
+        overflow: "truncate", ellipsis: "…", font: "12px Roboto, sans-serif"}}]}"""
 _CROSS: Final = "path://M2 0L5 3L8 0L10 2L7 5L10 8L8 10L5 7L2 10L0 8L3 5L0 2Z"
 _NAME_LINE_MAX: Final = 14
 _NAME_WIDTH_PX: Final = 88
@@ -76,6 +101,22 @@ class OldValue(NamedTuple):
     tip: str
 
 
+class LimitStep(NamedTuple):
+    """From which time a limit has a number, or none."""
+
+    time_us: int
+    number: float | None
+    label: str
+
+
+class Span(NamedTuple):
+    """A stretch of time with a label."""
+
+    from_us: int
+    to_us: int
+    label: str = ""
+
+
 class Drawing(NamedTuple):
     """Reported values, ready to be drawn.
 
@@ -87,6 +128,9 @@ class Drawing(NamedTuple):
         names: If the values are codes, the name of each, in the order of the axis.
         stepped: Whether a value holds until the next one.
         replaced: Old values, to draw as crosses.
+        episodes: Times to shade.
+        brief: Episodes that are too short for their rule, to shade faintly.
+        custody: Who had the twin when, to draw as a strip above the values.
     """
 
     runs: Sequence[Sequence[Extent]]
@@ -96,6 +140,10 @@ class Drawing(NamedTuple):
     names: Mapping[float, str]
     stepped: bool
     replaced: Sequence[OldValue] = ()
+    limits: Sequence[Sequence[LimitStep]] = ()
+    episodes: Sequence[Span] = ()
+    brief: Sequence[Span] = ()
+    custody: Sequence[Span] = ()
 
 
 class TimeChart:
@@ -200,8 +248,11 @@ class TimeChart:
             dots(drawing.late, max(size, 5), color="#fff", borderColor=DATA_COLOUR),
             dots(drawing.irregular, 12, color=_ALARM_COLOUR) | {"symbol": "diamond"},
         ]
-        if drawing.replaced and drawing.runs:
-            options["series"].append(_crosses(drawing, height))
+        options["yAxis"].update(min=None, max=None)
+        if drawing.runs:
+            times_us = [drawing.runs[0][0].time_us, drawing.runs[-1][-1].time_us]
+            times_us += [each.time_us for each in drawing.replaced]
+            self._annotate(drawing, height, span_us or (min(times_us), max(times_us)))
         options["tooltip"][":formatter"] = _TOOLTIP
         named = f"(rank) => getElement({self._chart.id}).options.yAxis.data[rank] ?? ''"
         options["yAxis"]["axisLabel"][":formatter"] = named if ranks else _NUMBER
@@ -210,6 +261,29 @@ class TimeChart:
             options["yAxis"].update(data=names, interval=1, min=0, max=max(1, len(names) - 1))
             if max(map(len, names)) > _NAME_LINE_MAX:  # the width is taken whether needed or not
                 options["yAxis"]["axisLabel"].update(width=_NAME_WIDTH_PX, overflow="break")
+
+    def _annotate(
+        self, drawing: Drawing, height: Callable[[float], float], span_us: tuple[int, int]
+    ) -> None:
+        """Adds old values, limits, episodes and custody, and makes room for them."""
+        options = self._chart.options
+        own = [height(n) for run in drawing.runs for each in run for n in (each.low, each.high)]
+        limits = [_bounded(n) for each in drawing.limits for _, n, _ in each if n is not None]
+        old = [height(each.number) for each in drawing.replaced]
+        scale = Scale(min(own), max(own)).widened(limits, _FAR_LIMIT).widened(old, _FAR)
+        if old:
+            options["series"].append(_crosses(drawing.replaced, old, scale, span_us))
+        options["series"] += [_limit(each, scale, span_us) for each in drawing.limits]
+        pins = [scale.pinned(each) for each in (*limits, *old, *scale)]
+        for end, edge, last in (("Min", min(pins), scale.low), ("Max", max(pins), scale.high)):
+            options["yAxis"][end.lower()] = None if edge == last else edge
+            options["yAxis"]["axisLabel"][f"show{end}Label"] = None if edge == last else False
+        shapes = (drawing.episodes, _SHADE), (drawing.brief, _FAINT), (drawing.custody, _STRIP)
+        for spans, shape in shapes:
+            if spans:
+                script = _SPAN.substitute(chart=self._chart.id, shape=shape)
+                options["series"].append(_spans(spans, span_us, script))
+        options["grid"]["top"] = 40 if drawing.custody else 20 if limits else 12
 
     def on_drag(self, choose: Callable[[int, int], object]) -> None:
         """Calls a function with the period across which the user has dragged."""
@@ -250,31 +324,101 @@ class TimeChart:
         options["grid"]["top"] = 32
 
 
-def _crosses(drawing: Drawing, height: Callable[[float], float]) -> dict[str, Any]:
-    """Returns the series of old values. One far off stands nearer, or it would flatten all."""
-    heights = [height(n) for run in drawing.runs for each in run for n in (each.low, each.high)]
-    low, high = min(heights), max(heights)
-    room = high - low or abs(high) or 1
-    data = []
-    for time_us, number, label, tip in drawing.replaced:
-        is_far = not low - _FAR * room <= height(number) <= high + _FAR * room
-        drawn = (
-            min(max(height(number), low - room / 2), high + room / 2) if is_far else height(number)
+class Scale(NamedTuple):
+    """The numbers that an axis must reach. An absurd outlier is pinned just beyond them."""
+
+    low: float
+    high: float
+
+    def widened(self, numbers: Iterable[float], sizes: int) -> "Scale":
+        """Returns a scale with those numbers that lie at most so many of its sizes away."""
+        reach = sizes * max(self.high - self.low, *map(abs, self)) or math.inf
+        near = [each for each in numbers if self.low - reach <= each <= self.high + reach]
+        return Scale(min([self.low, *near]), max([self.high, *near]))
+
+    def pinned(self, number: float) -> float:
+        """Returns the number if it is on the scale, and else the edge on its side."""
+        room = (self.high - self.low or abs(self.high)) / 4
+        if number > self.high:
+            return self.high + room
+        return self.low - room if number < self.low else number
+
+
+def _cross(old: OldValue, height: float, scale: Scale, *, is_late: bool, named: bool) -> object:
+    drawn = scale.pinned(height)
+    label = {"show": named or drawn != height, "position": "left" if is_late else "right"}
+    text = old.label + _OFF_SCALE * (drawn != height)
+    cross = {"value": [old.time_us / 1000, drawn, old.tip, text], "label": label}
+    arrow = {"symbol": "triangle", "symbolRotate": 0 if drawn < height else 180}
+    return cross if drawn == height else cross | arrow
+
+
+def _crosses(
+    replaced: Sequence[OldValue], heights: Sequence[float], scale: Scale, span_us: tuple[int, int]
+) -> dict[str, Any]:
+    """Returns the series of old values. Of many, only the lowest and the highest have a label."""
+    named = {heights.index(min(heights)), heights.index(max(heights))}
+    data = [
+        _cross(
+            *(each, heights[n], scale),
+            is_late=2 * each.time_us > sum(span_us),
+            named=n in named or len(replaced) <= _LABELS_MAX,
         )
-        is_late = 2 * time_us > drawing.runs[0][0].time_us + drawing.runs[-1][-1].time_us
-        shows = is_far or len(drawing.replaced) <= _LABELS_MAX
-        text = f"{label} (off the scale)" if is_far else label
-        side = {"show": shows, "position": "left" if is_late else "right"}
-        data.append({"value": [time_us / 1000, drawn, tip, text], "label": side})
+        for n, each in enumerate(replaced)
+    ]
     return {
         "type": "scatter",
         "data": data,
         "symbol": _CROSS,
-        "symbolSize": 11,
+        "symbolSize": 10,
         "itemStyle": {"color": _ALARM_COLOUR, "opacity": 1},
-        "label": {"color": GREY, "fontSize": 12, ":formatter": "(item) => item.value[3]"},
+        "label": _LABEL | {"color": GREY},
         "labelLayout": {"hideOverlap": True},
         "z": 6,
+    }
+
+
+def _limit(steps: Sequence[LimitStep], scale: Scale, span_us: tuple[int, int]) -> dict[str, Any]:
+    """Returns a dashed line with its label above its end."""
+    data, end = list[dict[str, Any]](), dict[str, Any]()
+    ends_us = [*(each.time_us for each in steps[1:]), span_us[1]]
+    for (time_us, number, label), end_us in zip(steps, ends_us, strict=True):
+        times_us = max(time_us, span_us[0]), min(end_us, span_us[1])
+        if times_us[0] <= times_us[1]:
+            drawn = None if number is None else scale.pinned(_bounded(number))
+            text = label + _OFF_SCALE * (drawn != number)
+            data += [{"value": [each / 1000, drawn, "", text]} for each in times_us]
+            end = end if number is None else data[-1]
+    end["label"] = {"show": True}
+    return {
+        "type": "line",
+        "data": data,
+        "color": _LIMIT_COLOUR,
+        "symbolSize": 0,
+        "lineStyle": {"width": 1.25, "type": "dashed"},
+        "label": _LABEL | {"color": _LIMIT_COLOUR, "align": "right", "distance": 3},
+        "labelLayout": {"moveOverlap": "shiftY"},
+        "tooltip": {"show": False},
+        "silent": True,
+        "z": 7,
+    }
+
+
+def _spans(spans: Iterable[Span], span_us: tuple[int, int], script: str) -> dict[str, Any]:
+    """Returns a series that a script draws from the parts of spans that lie within the chart."""
+    parts = [
+        ([max(each.from_us, span_us[0]) / 1000, min(each.to_us, span_us[1]) / 1000], each.label)
+        for each in spans
+        if each.from_us <= span_us[1] and each.to_us > span_us[0]
+    ]
+    return {
+        "type": "custom",
+        "data": [{"value": ends, "name": label} for ends, label in parts],
+        "encode": {"x": [0, 1], "y": -1},
+        ":renderItem": script,
+        "tooltip": {"show": False},
+        "silent": True,
+        "z": 1,
     }
 
 

@@ -5,12 +5,16 @@ from itertools import pairwise
 from statistics import median
 from typing import Final
 
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.untrusted import shortened
-from twinledger.mirror.reading.answers import Bucket, Chart, is_series
+from twinledger.mirror.alarms import sentences
+from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.backdrops import Backdrop, Limit
+from twinledger.mirror.reading.answers import Bucket, Chart, Page, is_series
 from twinledger.mirror.reading.series.plots import Plot, Reading, Replaced
 from twinledger.portal.explorer import words
-from twinledger.portal.explorer.charts import Drawing, Extent, OldValue
+from twinledger.portal.explorer.charts import Drawing, Extent, LimitStep, OldValue, Span
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.proofs.wording.phrases import plural
 
@@ -19,6 +23,7 @@ _GAP: Final = 5
 _NAME_MAX: Final = 24
 _HOLLOW_MAX: Final = 24
 """More hollow dots would hide a band."""
+_SIGNS: Final = {">": "above", ">=": "at least", "<": "below", "<=": "at most"}
 
 
 def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
@@ -49,6 +54,70 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
         if each.old is not None and (not names or each.old in names)
     ]
     return Drawing(runs, not plot.points, extents(late), irregular, names, stepped, replaced)
+
+
+def with_backdrop(drawing: Drawing, chart: Chart, backdrop: Backdrop, model: Vocabulary) -> Drawing:
+    """Returns a drawing with limits, episodes and custody. Codes have no limits."""
+    spells = [it for page in backdrop.episodes.values() for it in page.items if not it.not_checked]
+    spans = [(it.is_too_short, Span(it.start_us, it.end_us or INT_MAX)) for it in spells]
+    limits = [] if drawing.names else backdrop.limits
+    return drawing._replace(
+        limits=[
+            [LimitStep(us, n, _limit_label(each, n or 0, chart, model)) for us, n in each.steps]
+            for each in limits
+        ],
+        episodes=[span for is_brief, span in spans if not is_brief],
+        brief=[span for is_brief, span in spans if is_brief],
+        custody=[Span(*each.period, each.member or "not known") for each in backdrop.tenures],
+    )
+
+
+def _limit_label(limit: Limit, number: float, chart: Chart, model: Vocabulary) -> str:
+    """Returns `cold: above 8 °C for 30 minutes`, or `range: must be at most 120 (Ceiling)`."""
+    number = float(f"{number:.12g}")  # without the noise of a conversion
+    text = f"{_SIGNS[limit.sign]} {words.exact(number, chart.unit)}"
+    if limit.key:
+        text += f" ({shortened(model.name(limit.key), _NAME_MAX)})"
+    if not limit.is_decisive:
+        text += ", among other conditions"
+    elif limit.is_required:
+        text = f"must be {text}"
+    elif limit.duration_us:
+        text += f" for {sentences.length(limit.duration_us)}"
+    return f"{shortened(limit.rule.partition('/')[2], _NAME_MAX)}: {text}"
+
+
+def episodes_caption(page: Page[Spell]) -> str:
+    """Returns `2 episodes, 50 minutes in all`, and says so if a time was not checked."""
+    spells = [each for each in page.items if not each.not_checked]
+    reasons = sorted({each.not_checked for each in page.items} - {""})
+    if not spells and (reasons or page.warnings or page.next):
+        return "not all of this time was checked" + "".join(f", since {it}" for it in reasons[:1])
+    if not spells:
+        return "no episode"
+    text = "the last " * bool(page.next) + plural(len(spells), "episode")
+    if held_us := sum(each.held_us for each in spells):
+        text += f", {sentences.length(held_us)}" + " in all" * (len(spells) > 1)
+    if brief := sum(each.is_too_short for each in spells):
+        text += (
+            f" ({brief:,} too short for the rule)" if spells[1:] else " (too short for the rule)"
+        )
+    return text + "; not all of this time was checked" * bool(reasons or page.warnings)
+
+
+def corrections_caption(plot: Plot, model: Vocabulary) -> str:
+    """Returns `12 corrections by admin (polar), of readings of 8.3 °C to 14.2 °C`."""
+    chart, changes = plot.chart, [each.change for each in plot.replaced]
+    text = plural(chart.corrections, "correction")
+    if len(changes) < chart.corrections:
+        text += f", the last {len(changes):,}"
+    if authors := sorted({it for each in changes for it in each.origin.authors}):
+        text += f" by {words.authors(authors)}"
+    old = sorted({each.old for each in plot.replaced if each.old is not None})
+    if not old or _has_codes(chart, model):
+        return text
+    ends = " to ".join(_value(chart, each, model) for each in sorted({old[0], old[-1]}))
+    return f"{text}, of {'readings' if changes[1:] else 'a reading'} of {ends}"
 
 
 def _old_words(chart: Chart, replaced: Replaced, old: float, model: Vocabulary) -> tuple[str, str]:
@@ -103,7 +172,7 @@ def caption(plot: Plot, model: Vocabulary) -> str:
         )
         text += f", {lowest}{words.value(high, chart.unit)}"
     if chart.corrections:
-        text += f", after {plural(chart.corrections, 'correction')} (crosses mark old values)"
+        text += f", after {plural(chart.corrections, 'correction')}"
     if not plot.points:
         length = words.duration(chart.every_us)
         if chart.every_us < SECOND_US:

@@ -3,11 +3,13 @@
 from dataclasses import replace
 
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.mirror.reading.answers import Bucket, Chart
+from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.reading.answers import Bucket, Chart, Page
 from twinledger.mirror.reading.series.plots import Plot, Reading
 from twinledger.portal.explorer import drawings
+from twinledger.portal.explorer.charts import Scale
 from twinledger.portal.explorer.pages import compare
-from twinledger.portal.explorer.pages.twin_charts import opening_length
+from twinledger.portal.explorer.pages.twin_charts import around, opening_length
 from twinledger.portal.explorer.vocabulary import PLAIN
 
 DIP = Bucket(0, DAY_US, 2, 65.0, 97.0, 162.0, 81.0, 97.0, 65.0)
@@ -61,3 +63,30 @@ def test_the_caption_of_equal_readings_names_their_value_once() -> None:
 def test_a_chart_opens_on_the_shortest_period_with_enough_readings() -> None:
     needed_us = (HOUR_US, DAY_US, 300 * DAY_US, None)
     assert [*map(opening_length, needed_us)] == ["24 h", "30 d", "All", "All"]
+
+
+def test_old_values_stand_where_they_were_and_an_absurd_one_beyond_all_on_its_side() -> None:
+    old = [8.3, 13.7, 14.2, 2100.0, -1e300]
+    scale = Scale(4.5, 6.0).widened(old, 10)
+    *kept, above, below = map(scale.pinned, old)
+    assert kept == old[:3]
+    assert 0 < below < 4.5
+    assert 14.2 < above < 20
+
+
+def test_a_chart_opens_around_an_alarm_that_is_too_old_and_short_to_be_seen() -> None:
+    spell = Spell(DAY_US, DAY_US + HOUR_US)
+    assert around(spell, 20 * DAY_US) == (DAY_US - 3 * HOUR_US, DAY_US + 4 * HOUR_US)
+    assert around(spell, DAY_US + 23 * HOUR_US) is None
+    assert around(Spell(DAY_US, None), 20 * DAY_US) is None
+
+
+def test_a_time_that_was_not_checked_never_reads_as_no_episode() -> None:
+    def caption(*spells: Spell, warnings: tuple[str, ...] = ()) -> str:
+        return drawings.episodes_caption(Page(spells, None, 1, warnings=warnings))
+
+    hidden, hour = Spell(0, 1, not_checked="they are private"), Spell(1, HOUR_US, HOUR_US)
+    assert caption() == "no episode"
+    assert caption(hidden) == "not all of this time was checked, since they are private"
+    assert caption(warnings=("late",)) == "not all of this time was checked"
+    assert caption(hidden, hour) == "1 episode, 1 hour; not all of this time was checked"

@@ -62,6 +62,7 @@ from twinledger.mirror.reading.warnings import some_of
 from twinledger.proofs.series.gaps import Gap
 from twinledger.twins.records import TwinRecord
 
+EMPTY_BUCKETS: Final = "Buckets without values are left out"
 PAGE_MAX: Final = 10_000
 BUCKETS_MAX: Final = 10_000
 REPORTS_EXAMINED: Final = 10_000
@@ -288,7 +289,7 @@ def chart(
     if are_days and _is_cut_short(view, result, period):
         warnings += ("The period begins or ends inside a bucket, whose other values do not count.",)
     if unlisted := result.corrections - sum(each.corrections for each in result.buckets):
-        warnings += (f"Buckets without values are left out, with {unlisted} of the corrections.",)
+        warnings += (f"{EMPTY_BUCKETS}, with {unlisted} of the corrections.",)
     return replace(result, warnings=(*warnings, *_in_objects(view, twin, path)))
 
 

@@ -99,9 +99,8 @@ def banner(answer: tuple[ExplainedFiring, Vocabulary] | None) -> None:
         of_firing(firing, model)
         with elements.line("The rule "):
             version = f"{firing.rule}@{firing.version}"
-            elements.link(
-                version, elements.rule_address(version, cause=firing.transaction_id.hex())
-            )
+            address = elements.rule_address(version, cause=firing.transaction_id.hex())
+            elements.link(firing.rule, address)
             elements.text(" fired for ")
             elements.twin_link(firing.twin_id)
             elements.text(". A correction undoes nothing: check whether this twin is still needed.")

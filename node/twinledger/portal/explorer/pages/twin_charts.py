@@ -5,10 +5,15 @@ from typing import Final, TypeAlias
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.mirror.alarms import backdrops
+from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.backdrops import Backdrop
 from twinledger.mirror.reading.answers import PrivateSummary, TwinDetail, Value, is_series
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.series.plots import Plot
+from twinledger.mirror.reading.series.samples import EMPTY_BUCKETS
 from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import (
     claims,
     drawings,
@@ -20,15 +25,19 @@ from twinledger.portal.explorer import (
 )
 from twinledger.portal.explorer.charts import TimeChart
 from twinledger.portal.explorer.elements import Tag
-from twinledger.portal.explorer.pages import corrected, twin_contents
+from twinledger.portal.explorer.pages import corrected, episodes, twin_contents
 from twinledger.portal.explorer.period_fields import PeriodFields, bound_us
 from twinledger.portal.explorer.visit import Region, Visit
+from twinledger.proofs.wording.phrases import plural
 
 _Figure: TypeAlias = tuple[Value | None, bool, PrivateSummary | None]
+_Loaded: TypeAlias = tuple[Plot, Backdrop | None, Period | None, int | None]
 _LENGTHS_US: Final = {"1 h": HOUR_US, "24 h": DAY_US, "30 d": 30 * DAY_US, "All": None}
 _ENOUGH: Final = 10
 """A chart opens on a period with at least so many readings, or else on all."""
-_NAMED_MAX: Final = 3
+_NAMED_MAX: Final = 20
+_NARROW: Final = 50
+"""An episode is hard to see on a chart that is so many times longer."""
 _MOVES: Final = {"Earlier": (-2, -2), "Zoom out": (-2, 2), "Zoom in": (1, -1), "Later": (2, 2)}
 """How far each button moves the two ends of the period, in quarters of it."""
 
@@ -38,6 +47,21 @@ def opening_length(needed_us: int | None) -> str:
     if needed_us is None or needed_us >= 30 * DAY_US:
         return "All"
     return "24 h" if needed_us < DAY_US else "30 d"
+
+
+def around(spell: Spell, newest_us: int) -> Period | None:
+    """Returns a period that shows an old episode; None if a chart up to the newest value does."""
+    length_us = (spell.end_us or newest_us) - spell.start_us
+    if newest_us - spell.start_us < max(DAY_US, _NARROW * length_us):
+        return None
+    margin_us = max(2 * length_us, 3 * HOUR_US)
+    from_us, to_us = spell.start_us - margin_us, spell.start_us + length_us + margin_us
+    return Period.of(from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US)
+
+
+def alarmed_key(view: View, twin_id: str) -> str:
+    """Returns the key whose chart shows the twin's latest open alarm; empty if there is none."""
+    return next(iter(backdrops.alarmed(view, twin_id)), "")
 
 
 class ValueChart:
@@ -53,11 +77,13 @@ class ValueChart:
         self._value: Value | None = newest
         self._at_us: int | None = None
         self._loaded: tuple[object, Plot] | None = None
+        self._backdrop: Backdrop | None = None
         self._model_id, self._words = twin.model, vocabulary.PLAIN
         self._counts: list[tuple[int, int]] = []
         self._private: PrivateSummary | None = None
         self._length = visit.parameter("range")
         self._chosen = _chosen_period(visit)
+        self._of_alarm: Period | None = None
         self._drawn = Period(newest.time_us - DAY_US, newest.time_us + 1)
         with elements.card():
             with elements.line(classes="apart top"):
@@ -71,6 +97,7 @@ class ValueChart:
             self._chart.on_drag(self._zoom)
             self._caption = Region("the chart", self._load, self._draw, "")
             self._fields = self._controls()
+        visit.follow(self._keep_up)
 
     def _controls(self) -> PeriodFields:
         with Tag("div", "chips chart-controls", role="group", aria_label="Period of the chart"):
@@ -90,9 +117,16 @@ class ValueChart:
         if at_us is None and twin:
             self._counts = [(s.count, s.corrections) for s in twin.series if s.last.key == self.key]
         private = twin.private_series if twin else ()
+        if at_us is not None and self._chosen is self._of_alarm:  # it would not follow the slider
+            self._chosen = None
         self._private = next((each for each in private if each.key == self.key), None)
         await self._figure.reload()
         await self._caption.reload()
+
+    async def _keep_up(self) -> None:
+        """Episodes, rules and custody change without the readings."""
+        self._backdrop = None
+        await self._caption.keep_up()
 
     async def _choose(self, length: str) -> None:
         self._length, self._chosen = length, None
@@ -148,12 +182,21 @@ class ValueChart:
         to_us = newest_us + 1 - (newest_us - wanted_us) // length_us * length_us
         return to_us - length_us, to_us
 
-    async def _load(self) -> tuple[Plot, Period | None, int | None]:
+    async def _open(self) -> None:
+        """Chooses a period with enough readings, and with the open alarm if there is one."""
+        ask, key, newest_us = self._visit.ask, self.key, self._newest.time_us
+        since_us = await ask(plots.time_of_recent, self._id, key, _ENOUGH)
+        is_free = not self._chosen and self._at_us is None
+        if is_free and (spell := (await ask(backdrops.alarmed, self._id)).get(key)):
+            self._chosen = self._of_alarm = around(spell, newest_us)
+            since_us = since_us and min(since_us, spell.start_us)
+        needed_us = None if since_us is None else newest_us - since_us
+        self._length = opening_length(needed_us) if is_series(key) else "All"
+
+    async def _load(self) -> _Loaded:
         ask, key = self._visit.ask, self.key
         if self._length not in _LENGTHS_US:
-            since_us = await ask(plots.time_of_recent, self._id, key, _ENOUGH)
-            needed_us = None if since_us is None else self._newest.time_us - since_us
-            self._length = opening_length(needed_us) if is_series(key) else "All"
+            await self._open()
         for length, chip in self._chips.items():
             chip.set(aria_pressed=length == self._length and not self._chosen)
         chosen, (from_us, to_us), zone = self._chosen, self._window(), viewer_zone.current()
@@ -162,20 +205,26 @@ class ValueChart:
         # With the counts, because a backdated sample or a correction may leave the newest value.
         wanted = from_us, to_us, self._newest, self._counts, self._model_id, self._private
         if self._loaded is None or self._loaded[0] != wanted:
-            self._loaded = None
+            self._loaded = self._backdrop = None
             plot = await ask(
                 plots.plot_or_gaps, self._id, key, from_us=from_us, to_us=to_us, zone=zone
             )
             self._loaded = wanted, plot
-        return self._loaded[1], chosen, self._at_us
+        plot, backdrop = self._loaded[1], self._backdrop
+        if backdrop is None and (buckets := plot.chart.buckets):
+            # Up to the newest reading, a chart stands for the present, in which it may be silent.
+            end_us = None if buckets[-1].to_us > self._newest.time_us else buckets[-1].to_us
+            period = chosen or Period.of(buckets[0].from_us, end_us)
+            backdrop = self._backdrop = await ask(backdrops.of_chart, plot.chart, period)
+        return plot, backdrop, chosen, self._at_us
 
-    def _draw(self, answer: tuple[Plot, Period | None, int | None]) -> None:
-        plot, chosen, at_us = answer
+    def _draw(self, answer: _Loaded) -> None:
+        plot, backdrop, chosen, at_us = answer
         if buckets := plot.chart.buckets:
             start_us = buckets[0].from_us - (0 if buckets[1:] else HOUR_US)
             self._drawn = Period(start_us, buckets[-1].to_us)
         self._fields.fill(*(chosen or self._drawn))
-        if not buckets:  # the stylesheet then hides the chart
+        if not (buckets and backdrop):  # the stylesheet then hides the chart
             when = f"for {words.period(*chosen)}" if chosen else "in this stretch of time"
             newest = words.moment(self._newest.time_us)
             if plot.chart.gaps:
@@ -183,10 +232,10 @@ class ValueChart:
                 elements.empty(f"No readings that you can see {when}.")
             else:
                 elements.empty(f"No readings {when}.", f"The newest is for {newest}.")
-            self._corrected(plot)
-            elements.warnings(plot.chart.warnings)
+            self._remarks(plot)
             return
         drawing = drawings.of_plot(plot, self._words)
+        drawing = drawings.with_backdrop(drawing, plot.chart, backdrop, self._words)
         # The first bucket may begin before the period, and must not be cut off.
         span_us = chosen and (min(chosen.from_us, drawing.runs[0][0].time_us), chosen.to_us)
         self._chart.draw(drawing, span_us=span_us, marks_us=[] if at_us is None else [at_us])
@@ -195,9 +244,11 @@ class ValueChart:
             elements.text(f" {when}.")
             if not chosen:
                 self._silence(plot)
+            elif chosen is self._of_alarm:
+                elements.text(" This is the time of its open alarm.")
+        self._episodes(backdrop)
         self._irregular(plot)
-        self._corrected(plot)
-        elements.warnings(plot.chart.warnings)
+        self._remarks(plot)
 
     def _silence(self, plot: Plot) -> None:
         newest, now_us, gap_us = self._newest, words.now_us(), drawings.gap_us(plot)
@@ -212,19 +263,37 @@ class ValueChart:
         else:
             elements.text(silence)
 
-    def _corrected(self, plot: Plot) -> None:
-        changes = [each.change for each in plot.replaced]
-        corrected.notes(changes, plot.chart.corrections, self._words)
+    def _episodes(self, backdrop: Backdrop) -> None:
+        with elements.line(classes="note chart-keys"):
+            for rule, page in backdrop.episodes.items():
+                with elements.text("", "shaded" * any(not it.not_checked for it in page.items)):
+                    elements.link(rule, episodes.address(rule, self._id))
+                    elements.text(f": {drawings.episodes_caption(page)}.")
+
+    def _remarks(self, plot: Plot) -> None:
+        texts = [corrected.sentence(it.change, self._words) for it in plot.replaced[:_NAMED_MAX]]
+        summary = f"✕ {drawings.corrections_caption(plot, self._words)}"
+        _folded(summary, texts, plot.chart.corrections)
+        # A chart draws the corrections that a table of buckets would lack.
+        elements.warnings(it for it in plot.chart.warnings if not it.startswith(EMPTY_BUCKETS))
 
     def _irregular(self, plot: Plot) -> None:
         """Names the irregular readings that were recorded last, for whoever has no pointer."""
         irregular = (each for each in plot.marked if each.irregular)
         named = sorted(irregular, key=lambda each: -each.recorded_us)[:_NAMED_MAX]
         texts = [drawings.sentence(plot.chart, each, self._words) for each in named]
-        if more := plot.irregular - len(named):
-            texts.append(f"{more:,} more came out of order, or for a time that had a value")
-        for each in texts:
-            elements.line(f"◆ {each}.", "note attention")
+        summary = f"◆ {plural(plot.irregular, 'reading')} out of order or repeated"
+        _folded(summary, texts, plot.irregular)
+
+
+def _folded(summary: str, texts: list[str], count: int) -> None:
+    """Adds one line that opens to the first of so many sentences; nothing if there are none."""
+    if count:
+        with elements.details(summary, "chart-fold"):
+            for each in texts:
+                elements.note(each)
+            if count > len(texts):
+                elements.note(f"and {count - len(texts):,} more")
 
 
 def _chosen_period(visit: Visit) -> Period | None:
