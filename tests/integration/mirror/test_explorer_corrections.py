@@ -28,6 +28,7 @@ pytestmark = [
 FIRST_US = 1_735_689_600_000_000
 CLAIM = 'when telemetry.soh < 70 then create "Claim" related by concerns with soh = telemetry.soh'
 REASON = "digits swapped <img src=x onerror=hit()>"
+WARM = "edition 2 when telemetry.heat > 8 then raise warm"
 COMPARE = "/compare?model=Pack&by=min&period=custom&from=2025-01-01T00:00Z&to=2025-02-01T00:00Z"
 
 
@@ -39,6 +40,11 @@ def fill(mirror: MirrorRun) -> None:
         days = [(FIRST_US + n * DAY_US, slips.get(n, 94.0 - n)) for n in range(10)]
         submit(layout, op.create_twin(name, model="Pack"), op.record(name, {"soh": days[:-1]}))
         submit(layout, op.record(name, {"soh": days[-1:]}))
+    submit(layout, *adopted(definition(WARM, "cold", 'model "Box"')))
+    for name, heat in {"box-1": 5.0, "box-2": 14.2}.items():
+        trip = [(FIRST_US + n * DAY_US, {"lat": 50.3 + n, "lon": 9.48}) for n in range(2)]
+        readings = {"position": trip, "heat": [(FIRST_US, 5.0), (FIRST_US + DAY_US, heat)]}
+        submit(layout, op.create_twin(name, model="Box"), op.record(name, readings))
     with connect_sync(profile=layout.profile, identity=layout.identity(None)) as ledger:
         early, last = (Timestamp(FIRST_US + n * DAY_US) for n in (3, 9))
         ledger.twins.withdraw("pack-43", "soh", early, reason="sensor unplugged")
@@ -71,6 +77,9 @@ def test_a_twins_page_shows_old_and_new_values_and_proves_each(url: str, tab: Pa
     expect(rows.first).to_contain_text(REASON)
     expect(rows.nth(3)).to_contain_text("corrected later")
     expect(tab.locator(".chart")).to_contain_text("(off the scale)")
+    expect(tab.locator(".chart")).to_contain_text("warranty: below 70")
+    expect(tab.locator(".chart-fold summary")).to_contain_text("of readings of 58 to 2100")
+    expect(tab.locator(".chart-fold").get_by_text(REASON)).to_be_hidden()
     expect(tab.locator("main")).to_contain_text("9 readings, 85 to 94, after 2 corrections")
     for index in (0, 1, 3, 4):
         verified(tab, rows.nth(index).get_by_role("button", name="Verify"))
@@ -85,6 +94,15 @@ def test_the_claim_and_its_firing_are_flagged_also_on_a_phone(url: str, tab: Pag
     firing.locator("dd a.name").first.click()
     expect(tab.get_by_role("alert")).to_contain_text("Opened because of a reading that was")
     assert not scrolls_sideways(tab)
+
+
+def test_the_map_marks_and_lists_a_troubled_twin_and_draws_its_route(url: str, tab: Page):  # noqa: F811
+    visit(tab, f"{url}/map?q=box")
+    expect(tab.locator("[data-troubled]")).to_have_attribute("data-troubled", "box-2")
+    expect(tab.locator("path.land")).to_be_visible()
+    tab.locator(".map-troubled").get_by_role("button", name="box-2").click()
+    expect(tab.locator(".map-twin")).to_contain_text("Near Kassel, Germany")
+    expect(tab.locator("path.route")).to_have_attribute("d", re.compile("^M.*L"))
 
 
 def test_compare_counts_the_corrections_and_proves_the_figure(url: str, tab: Page):  # noqa: F811

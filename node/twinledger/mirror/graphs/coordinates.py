@@ -5,7 +5,7 @@ as properties, as series or as the fields of one value; or they are a GeoJSON po
 schema `point` prescribes.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from typing import Final
@@ -47,12 +47,33 @@ class Source:
             view, self.keys[0], where, time_us=time_us, limit=limit, twin_ids=twin_ids
         )
         if len(self.keys) == 1:
-            pairs = {twin: _unpacked(each.value) for twin, each in first.items()}
+            points = {twin: self.point([each.value]) for twin, each in first.items()}
         else:
             second = twins.values_at(view, self.keys[1], time_us=time_us, twin_ids=list(first))
-            pairs = {t: (first[t].value, e.value, self.geographic) for t, e in second.items()}
-        points = {t: _point(*pair) for t, pair in pairs.items() if pair[2] == self.geographic}
+            points = {t: self.point([first[t].value, each.value]) for t, each in second.items()}
         return {twin: point for twin, point in points.items() if point}
+
+    def point(self, values: Sequence[CanonicalValue]) -> Point | None:
+        """Returns the coordinates in the values of its keys, if they are some."""
+        x, y, geographic = (*values, self.geographic) if values[1:] else _unpacked(values[0])
+        return _point(x, y, self.geographic) if geographic == self.geographic else None
+
+
+def source_in(values: Mapping[str, CanonicalValue]) -> Source | None:
+    """Returns where one twin keeps its coordinates, by its values. Series come first."""
+    names = {key.lower(): key for key in values}
+    candidates = list[Source]()
+    for key in sorted(values, reverse=True):
+        candidates += [Source((key,), _unpacked(values[key])[2]), *_paired(key, names)]
+    valid = (each for each in candidates if each.point([values[key] for key in each.keys]))
+    return max(valid, key=lambda each: each.geographic, default=None)
+
+
+def _paired(key: str, keys_by_lower: Mapping[str, str]) -> Iterator[Source]:
+    parent, _, name = key.lower().rpartition("/")
+    for pair in _PAIRS:
+        if name == pair[0] and (partner := keys_by_lower.get(f"{parent}/{pair[1]}")):
+            yield Source((key, partner), pair != _PLANE)
 
 
 def sources(view: View, quantities: Sequence[Quantity], where: Filter = EVERY_TWIN) -> list[Source]:
@@ -67,10 +88,7 @@ def _sources(view: View, quantities: Sequence[Quantity], where: Filter) -> Itera
     del others[_EXAMINED_MAX:]
     for key in (each.key for each in quantities):
         if key not in others:
-            parent, _, name = key.lower().rpartition("/")
-            for pair in _PAIRS:
-                if name == pair[0] and (partner := numbers.get(f"{parent}/{pair[1]}")):
-                    yield Source((key, partner), pair != _PLANE)
+            yield from _paired(key, numbers)
             continue
         for example in twins.values_at(view, key, where, limit=3).values():
             x, y, geographic = _unpacked(example.value)
@@ -80,26 +98,25 @@ def _sources(view: View, quantities: Sequence[Quantity], where: Filter) -> Itera
 
 
 def on_globe(value: CanonicalValue) -> Point | None:
-    """Returns the longitude and latitude that a value holds; None for any other value.
-
-    The member `crs`, or a `unit` that is not degrees, says that its numbers mean something else.
-    """
-    if not isinstance(value, dict) or "crs" in value or not is_in_degrees(value):
-        return None
+    """Returns the longitude and latitude that a value holds; None for any other value."""
     x, y, geographic = _unpacked(value)
     return _point(x, y, geographic) if geographic else None
 
 
 def _unpacked(value: CanonicalValue) -> tuple[CanonicalValue, CanonicalValue, bool]:
-    """Returns the two coordinates in a value, or two Nones, and whether they are geographic."""
+    """Returns the two coordinates in a value, or two Nones, and whether they are geographic.
+
+    The member `crs`, or a `unit` that is not degrees, says that they are not.
+    """
+    may_be = isinstance(value, dict) and "crs" not in value and is_in_degrees(value)
     match value:
         case {"type": "Point", "coordinates": [longitude, latitude, *_]}:
-            return longitude, latitude, True
+            return longitude, latitude, may_be
         case dict():
             fields = {name.lower(): each for name, each in value.items()}
             for pair in _PAIRS:
                 if fields.keys() >= set(pair):
-                    return fields[pair[0]], fields[pair[1]], pair != _PLANE
+                    return fields[pair[0]], fields[pair[1]], may_be and pair != _PLANE
     return None, None, False
 
 

@@ -17,6 +17,7 @@ from twinledger.mirror.graphs.answers import Scope
 from twinledger.mirror.graphs.coordinates import Source
 from twinledger.mirror.graphs.layout import Link, Point
 from twinledger.mirror.graphs.loading import Direction, Search
+from twinledger.mirror.graphs.routes import Route
 from twinledger.mirror.reading import facets, twins, warnings
 from twinledger.mirror.reading.answers import Quantity, Span
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
@@ -120,15 +121,21 @@ class Scale:
         return min(1, abs(number) / max(abs(self.low), abs(self.high)))
 
 
-def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
-    """Returns the map of the twins that match a filter, and of the twins between them."""
+def draw(view: View, where: Filter = EVERY_TWIN, first: Sequence[str] = ()) -> Map:
+    """Returns the map of the twins that match a filter, and of the twins between them.
+
+    `first` are matching twins that a map with too many leaves out last.
+    """
     where = replace(where, retired=bool(where.retired))
     quantities, span = facets.most_held(view), facets.span(view)
     every_source = coordinates.sources(view, quantities, where)
     sources, dots = _placed(view, where, every_source)
+    dots |= positions(view, sources, first, None) if first else {}
     ids = sorted(dots) or [twin.id for twin in twins.page(view, where, limit=DOTS_MAX).items]
     total = twins.count(view, where)
     cut = len(ids) > DOTS_MAX if dots else total > DOTS_MAX
+    if cut:
+        ids = [*dict.fromkeys([*(twin for twin in first if twin in dots or not dots), *ids])]
     ids = ids[:DOTS_MAX]
     scope = Scope(twins=_NEIGHBOURS_MAX, skip_retired=not where.retired)
     search = Search(view, scope).load_around(ids)
@@ -157,6 +164,17 @@ def draw(view: View, where: Filter = EVERY_TWIN) -> Map:
         bool(where.retired),
         warnings.of_filter(view, where, is_empty=not total) + gaps.extra_warnings(view),
     )
+
+
+def of_route(route: Route) -> Map:
+    """Returns a map of one twin, with room for its route."""
+    points = [each.point for each in route.fixes]
+    dots, models, extent = (
+        {route.twin_id: points[-1]},
+        {route.twin_id: route.model},
+        _extent(points),
+    )
+    return Map(dots, {}, (), models, (route.source,), extent, False, 0, False, (), None, False, ())
 
 
 def _placed(

@@ -9,13 +9,16 @@ import json
 import lzma
 import math
 from collections import defaultdict
+from collections.abc import Iterator
 from functools import cache
 from importlib import resources
+from itertools import accumulate, islice
 from typing import Any, Final, NamedTuple
 
 from twinledger.mirror.graphs.layout import Point
 
-_KM_PER_DEGREE: Final = 111.2
+CREDIT: Final = "Natural Earth, GeoNames"
+KM_PER_DEGREE: Final = 111.2
 _NEAR_KM: Final = 10
 _REACH_KM: Final = 100
 """Less than a degree of latitude, so that a search needs only the cells around a position."""
@@ -24,6 +27,8 @@ _CELLS_ASIDE: Final = range(-3, 4)
 _BEARINGS: Final = (
     "north", "north-east", "east", "south-east", "south", "south-west", "west", "north-west",
 )  # fmt: skip
+_TURN: Final = 36_000
+_Box = tuple[int, int, int, int]
 
 
 class Town(NamedTuple):
@@ -63,11 +68,58 @@ def coordinates(point: Point, decimals: int = 12) -> str:
     )
 
 
+def towns_in(corners: tuple[Point, Point], limit: int) -> list[Town]:
+    """Returns the largest towns between a south-western and a north-eastern corner."""
+    (west, south), (east, north) = corners
+    inside = (
+        it for it in _towns() if west <= it.point[0] <= east and south <= it.point[1] <= north
+    )
+    return [*islice(inside, limit)]
+
+
+def outlines_in(corners: tuple[Point, Point], tolerance: float) -> str:
+    """Returns the countries between two corners as an SVG path, in hundredths of a degree.
+
+    Points closer than `tolerance` degrees to the previous one are left out.
+    """
+    west, south, east, north = (round(100 * each) for corner in corners for each in corner)
+    rings = [
+        [*_thinned(ring, (west - turn, south, east - turn, north), 100 * tolerance, turn)]
+        for ring, (left, bottom, right, top) in _outlines()
+        for turn in (-_TURN, 0, _TURN)
+        if left + turn < east and right + turn > west and bottom < north and top > south
+    ]
+    return "".join(f"M{ring[0]}l{' '.join(ring[1:])}z" for ring in rings if ring[2:])
+
+
+def _thinned(steps: list[int], box: _Box, tolerance: float, shift: int) -> Iterator[str]:
+    """Yields the steps of an outline. Points outside the box are moved onto its edge."""
+    (west, south, east, north), last = box, None
+    for longitude, latitude in zip(accumulate(steps[::2]), accumulate(steps[1::2]), strict=True):
+        x, y = min(max(longitude, west), east), min(max(latitude, south), north)
+        if last is None:
+            yield f"{x + shift} {y}"
+        elif abs(x - last[0]) + abs(y - last[1]) > tolerance:
+            yield f"{x - last[0]} {y - last[1]}"
+        else:
+            continue
+        last = x, y
+
+
+@cache
+def _outlines() -> list[tuple[list[int], _Box]]:
+    result = []
+    for steps in _read("outlines.json.xz"):
+        xs, ys = [*accumulate(steps[::2])], [*accumulate(steps[1::2])]
+        result.append((steps, (min(xs), min(ys), max(xs), max(ys))))
+    return result
+
+
 def _offset_km(origin: Point, point: Point) -> Point:
     """Returns how far east and north a point lies from another that is close by."""
     east = (point[0] - origin[0] + 180) % 360 - 180
     squeeze = math.cos(math.radians((origin[1] + point[1]) / 2))
-    return east * squeeze * _KM_PER_DEGREE, (point[1] - origin[1]) * _KM_PER_DEGREE
+    return east * squeeze * KM_PER_DEGREE, (point[1] - origin[1]) * KM_PER_DEGREE
 
 
 @cache

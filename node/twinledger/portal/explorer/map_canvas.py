@@ -7,7 +7,7 @@ import math
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from nicegui.element import Element
 from nicegui.events import GenericEventArguments
@@ -15,9 +15,10 @@ from nicegui.events import GenericEventArguments
 from twinledger.mirror.graphs import maps
 from twinledger.mirror.graphs.layout import Point
 from twinledger.mirror.graphs.maps import Map, Scale
+from twinledger.mirror.graphs.routes import Route
 from twinledger.mirror.reading.sql.bindings import among
 from twinledger.mirror.reading.view import View
-from twinledger.portal.explorer import words
+from twinledger.portal.explorer import atlas, words
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
 
 _RAMP: Final = ((143, 216, 232), (66, 153, 214), (84, 92, 196), (134, 42, 150), (92, 8, 56))
@@ -25,6 +26,12 @@ _RAMP: Final = ((143, 216, 232), (66, 153, 214), (84, 92, 196), (134, 42, 150), 
 GRADIENT: Final = f"linear-gradient(to right, {', '.join(f'rgb{each}' for each in _RAMP)})"
 _RARE: Final = 0.1
 """Twins of a model that has at most this share of the dots or lines stand out."""
+_SURROUNDINGS: Final = 3.0
+"""The background reaches so many sizes of the picture from its middle, and as many degrees."""
+_DETAILS: Final = 300
+_COARSEST: Final = 0.3
+"""The outlines have `_DETAILS` steps across a picture, each of at most so many degrees."""
+_TOWNS: Final = 150
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,26 +88,58 @@ def rare_models(plan: Map, twin_ids: Iterable[str]) -> list[str]:
     return rare if sum(counts[model] for model in rare) <= 2 * _RARE * counts.total() else []
 
 
+class Background(NamedTuple):
+    """The outlines and towns around a map, and how many degrees of latitude they reach."""
+
+    outlines: str
+    towns: tuple[atlas.Town, ...]
+    reach: float
+
+
+def background(_view: View, plan: Map) -> Background | None:
+    """Returns the surroundings of a geographic map. As a query, it holds up no other page."""
+    if not plan.geographic:
+        return None
+    (x, y), squeeze, sides = _frame(plan)
+    size = max(*sides, 1)
+
+    def around(reach: float) -> tuple[Point, Point]:
+        aside = min(reach / squeeze, 360)
+        return (x - aside, y - reach), (x + aside, y + reach)
+
+    reach = _SURROUNDINGS * size
+    towns = (it for part in (0.6 * size, reach) for it in atlas.towns_in(around(part), _TOWNS))
+    outlines = atlas.outlines_in(around(reach), min(size / _DETAILS, _COARSEST))
+    return Background(outlines, tuple(dict.fromkeys(towns)), reach)
+
+
+def _frame(plan: Map) -> tuple[Point, float, Point]:
+    """Returns a map's middle, the factor for its x, and its width and height in units of y."""
+    (left, bottom), (right, top) = plan.extent
+    middle = (left + right) / 2, (bottom + top) / 2
+    # A degree of longitude is shorter than one of latitude, the more so towards the poles.
+    squeeze = max(math.cos(math.radians(middle[1])), 0.01) if plan.geographic else 1
+    sides = (right - left) * squeeze, top - bottom
+    return middle, squeeze, sides if any(sides) or not plan.geographic else (1, 1)
+
+
 class MapCanvas(Element, component="map_canvas.js"):
     """The dots and lines of a map."""
 
     def __init__(
         self,
         plan: Map,
+        land: Background | None,
         models: Mapping[str, Vocabulary],
-        on_ready: Callable[[], Awaitable[object]],
-        on_choice: Callable[[str], Awaitable[object]],
+        on_ready: Callable[[], Awaitable[object]] | None = None,
+        on_choice: Callable[[str], Awaitable[object]] | None = None,
     ) -> None:
         """Adds it. Whatever is painted or encircled before `on_ready` is called may be lost."""
         super().__init__()
         self._plan, self._ids, self._on_choice = plan, plan.twin_ids, on_choice
         self._models = models
         self._numbers = numbers = {twin: number for number, twin in enumerate(self._ids)}
-        (left, bottom), (right, top) = plan.extent
-        self._middle = (left + right) / 2, (bottom + top) / 2
-        # A degree of longitude is shorter than one of latitude, the more so towards the poles.
-        self._squeeze = math.cos(math.radians(self._middle[1])) if plan.geographic else 1
-        sides = (right - left) * self._squeeze, top - bottom
+        self._middle, self._squeeze, sides = _frame(plan)
         self._length = max(sides) or 1
         marks = [
             numbers[twin]
@@ -117,7 +156,20 @@ class MapCanvas(Element, component="map_canvas.js"):
             marks=marks,
             extent=[side / self._length for side in sides],
         )
-        self.on("ready", on_ready, [])
+        if land:
+            self.props["land"] = {
+                "outlines": land.outlines,
+                "origin": self._project((0, 0)),
+                "step": [self._squeeze / 100 / self._length, -1 / 100 / self._length],
+                "towns": [[each.name, self._project(each.point)] for each in land.towns],
+                "reach": land.reach / self._length,
+                "km": self._length * atlas.KM_PER_DEGREE,
+                "credit": atlas.CREDIT,
+            }
+        self._layers: dict[str, object] = {}
+        self.on("ready", lambda: self.run_method("overlay", self._layers), [])
+        if on_ready:
+            self.on("ready", on_ready, [])
         self.on("choose", self._choose, throttle=0.1)
 
     def paint(self, reading: Reading, colour: Scale | None, width: Scale | None) -> None:
@@ -145,17 +197,33 @@ class MapCanvas(Element, component="map_canvas.js"):
         """Draws the ring around a twin, or around none if that one is not on the map."""
         self.run_method("encircle", self._numbers.get(twin_id, -1))
 
+    def flag(self, twin_ids: Iterable[str]) -> None:
+        """Marks the twins that need attention, and no others."""
+        self._overlay(troubled=[self._numbers[it] for it in twin_ids if it in self._numbers])
+
+    def trace(self, route: Route | None, until_us: int | None = None) -> None:
+        """Draws a route up to a time, in place of any other."""
+        is_alike = route and self._plan.sources and route.source.geographic == self._plan.geographic
+        stretches = [
+            [self._project(it.point) for it in each if until_us is None or it.time_us <= until_us]
+            for each in (route.stretches if route and is_alike and route.is_moving else ())
+        ]
+        self._overlay(route=stretches)
+
+    def _overlay(self, **layers: object) -> None:
+        """Not as props, with which the outlines would be sent again."""
+        if self._layers != self._layers | layers:
+            self._layers |= layers
+            self.run_method("overlay", layers)
+
+    def _project(self, point: Point) -> Point:
+        """Returns a position around (0, 0) in a picture of size 1, with y downwards."""
+        x, y = (point[0] - self._middle[0]) * self._squeeze, self._middle[1] - point[1]
+        return round(x / self._length, 7), round(y / self._length, 7)
+
     def _projected(self, positions: Mapping[str, Point]) -> list[Point | None]:
-        """Returns each dot's position around (0, 0) in a picture of size 1, with y downwards."""
-        projected = {
-            twin: (
-                round((x - self._middle[0]) * self._squeeze / self._length, 7),
-                round((self._middle[1] - y) / self._length, 7),
-            )
-            for twin, (x, y) in positions.items()
-        }
-        return [projected.get(twin) for twin in self._plan.dots]
+        return [self._project(positions[it]) if it in positions else None for it in self._plan.dots]
 
     async def _choose(self, event: GenericEventArguments) -> None:
-        if isinstance(event.args, int) and 0 <= event.args < len(self._ids):
+        if self._on_choice and isinstance(event.args, int) and 0 <= event.args < len(self._ids):
             await self._on_choice(self._ids[event.args])

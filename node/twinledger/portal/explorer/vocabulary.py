@@ -58,7 +58,7 @@ class Vocabulary:
         return unit_at(self.parts, _path(key))
 
     def value(self, key: str, content: CanonicalValue) -> str:
-        """Returns a value for a glance: `6.68 m`, `near Kassel, Germany`, `Original` for an enum."""
+        """Returns a value for a glance: `6.68 m`, `near Kassel, Germany`, or an enum's name."""
         named = self.enum_name(key, content) or self._object(key, content, self.value)
         return named or words.value(content, self.unit(key))
 

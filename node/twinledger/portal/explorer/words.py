@@ -16,6 +16,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable, shortened
 from twinledger.mirror.graphs.coordinates import on_globe
+from twinledger.mirror.graphs.layout import Point
 from twinledger.portal.explorer import atlas, viewer_zone
 from twinledger.proofs.wording import phrases, units
 from twinledger.proofs.wording.phrases import plural
@@ -98,10 +99,13 @@ def value(content: CanonicalValue, unit: str = "") -> str:
             return printable(content, phrases.TEXT_CHARACTERS_MAX) or "an empty text"
         case Timestamp():
             return moment(content.us)
-        case dict() if point := on_globe(content):
-            return atlas.locality(point) or atlas.coordinates(point, 2)
         case _:
-            return phrases.value(content)
+            return position(point) if (point := on_globe(content)) else phrases.value(content)
+
+
+def position(point: Point) -> str:
+    """Returns `near Kassel, Germany` for a longitude and a latitude; far from towns, these."""
+    return atlas.locality(point) or atlas.coordinates(point, 2)
 
 
 def key(text: str) -> str:

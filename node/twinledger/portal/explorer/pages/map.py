@@ -1,19 +1,24 @@
 """The map: twins where they are, coloured by a number that moves with the time slider."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.mirror.graphs import maps
+from twinledger.mirror.alarms.conditions import Troubled, troubled
+from twinledger.mirror.graphs import maps, routes
 from twinledger.mirror.graphs.maps import Map, Scale
+from twinledger.mirror.graphs.routes import Route
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Quantity, TwinDetail, Value
-from twinledger.mirror.reading.filtering.filters import parse_search
+from twinledger.mirror.reading.filtering.filters import Filter, parse_search
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import (
+    atlas,
     claims,
+    conditions,
     drawings,
     elements,
     frame,
@@ -24,8 +29,9 @@ from twinledger.portal.explorer import (
     words,
 )
 from twinledger.portal.explorer.charts import Drawing, TimeChart
+from twinledger.portal.explorer.conditions import Described
 from twinledger.portal.explorer.elements import Tag
-from twinledger.portal.explorer.map_canvas import MapCanvas, Reading
+from twinledger.portal.explorer.map_canvas import Background, MapCanvas, Reading
 from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
@@ -35,12 +41,15 @@ from twinledger.proofs.wording.phrases import plural
 _NONE: Final = "none"
 _RETIRED: Final = "Retired twins are left out; retired=true shows them."
 _CODES_MAX: Final = 20
+_TROUBLED_LISTED: Final = 4
 
 
 async def show(visit: Visit) -> None:
     """Fills the page."""
     heading, search = frame.heading("Map"), visit.parameter("q")
-    plan = await visit.ask(maps.draw, parse_search(search))
+    where = parse_search(search)
+    where = replace(where, retired=bool(where.retired))
+    plan = await visit.ask(maps.draw, where, (await visit.ask(troubled, where)).twin_ids)
     elements.warnings(plan.warnings)
     if not plan.dots:
         with elements.card():
@@ -51,16 +60,30 @@ async def show(visit: Visit) -> None:
         if search:
             _filter(visit)
         return
-    page = _MapPage(visit, plan, await visit.ask(vocabulary.of_models, plan.models.values()))
+    models = await visit.ask(vocabulary.of_models, plan.models.values())
+    page = _MapPage(visit, where, plan, await visit.ask(map_canvas.background, plan), models)
+    await page.troubled.reload()
     await page.choose_quantities(heading.actions.classes("map-choices"))
     await page.card.choose(visit.twin())
     await page.paint()
 
 
-class _MapPage:
-    """The picture with its slider, the chosen twin, and the legend."""
+def _troubled(view: View, where: Filter) -> tuple[Troubled, list[Described]]:
+    every = troubled(view, where)
+    return every, [*conditions.of_twins(view, every.twin_ids[:_TROUBLED_LISTED]).values()]
 
-    def __init__(self, visit: Visit, plan: Map, models: Mapping[str, Vocabulary]) -> None:
+
+class _MapPage:
+    """The picture with its slider, the troubled twins, the chosen one, and the legend."""
+
+    def __init__(
+        self,
+        visit: Visit,
+        where: Filter,
+        plan: Map,
+        land: Background | None,
+        models: Mapping[str, Vocabulary],
+    ) -> None:
         self._visit, self._plan, self._models = visit, plan, models
         self._scales: dict[str, Scale | None] = {"colour": None, "width": None}
         if plan.retired:
@@ -72,11 +95,14 @@ class _MapPage:
             )
         with frame.columns() as (wide, narrow):
             with wide, elements.card(classes="map-card"):
-                self._canvas = MapCanvas(plan, models, self._ready, self._choose)
+                self._canvas = MapCanvas(plan, land, models, self._ready, self._choose)
                 earliest_us = plan.span.earliest_us if plan.span else words.now_us()
                 self._slider = TimeSlider(visit, earliest_us, self.paint, playable=True)
             with narrow:
-                self.card = _TwinCard(visit, plan, self._slider, self._scales)
+                self.card = _TwinCard(visit, plan, self._slider, self._scales, self._canvas)
+                with elements.card(classes="map-troubled"):
+                    load = partial(visit.ask, _troubled, where)
+                    self.troubled = Region("alarms", load, self._draw_troubled, "")
                 with elements.card():
                     self._legend = Region("the values", self._read, self._draw_legend)
                 with elements.card(classes="stack close"):
@@ -106,8 +132,28 @@ class _MapPage:
         await self.card.refresh()
 
     async def _keep_up(self) -> None:
+        await self.troubled.keep_up()
         await self._legend.keep_up()
         await self.card.keep_up()
+
+    def _draw_troubled(self, answer: tuple[Troubled, list[Described]]) -> None:
+        (twin_ids, has_more, doubts), listed = answer
+        self._canvas.flag(twin_ids)
+        count = "More than " * has_more + plural(len(twin_ids), "twin")
+        verb = "needs" if len(twin_ids) == 1 else "need"
+        Tag("h2", text=f"{count} {verb} attention now" if twin_ids else "No alarm that you may see")
+        for each in listed:
+            twin_id = each.condition.twin_id
+            with elements.line(classes="entry"):
+                elements.button(twin_id, partial(self._point_out, twin_id), "button slight")
+                conditions.mark(each)
+                elements.note(" ".join([*conditions.causes(each), conditions.holder(each)]))
+        if missing := len({*twin_ids}.difference(self._plan.twin_ids)):
+            elements.note(f"Not on this map: {missing:,} of them.")
+        if twin_ids[len(listed) :]:
+            address = elements.address("/twins", {"q": self._visit.parameter("q")})
+            elements.link("List them all", address, "note")
+        elements.warnings(doubts)
 
     async def _ready(self) -> None:
         self._canvas.encircle(self._visit.twin())
@@ -265,12 +311,71 @@ def _remarks(plan: Map) -> list[str]:
     return remarks if plan.retired else [*remarks, _RETIRED]
 
 
+def route_card(visit: Visit, twin_id: str) -> Region[Any]:
+    """Adds a card with a twin's position and route, which stays empty if it has none."""
+
+    async def load() -> tuple[Route, Map, Background | None] | None:
+        route = await visit.ask(routes.of_twin, twin_id)
+        if route is None or not (route.source.geographic or route.is_moving):
+            return None
+        await visit.reload_after_loss((twin_id, key) for key in route.source.keys)
+        plan = maps.of_route(route)
+        return route, plan, await visit.ask(map_canvas.background, plan)
+
+    return Region("its position", load, _draw_route)
+
+
+def _draw_route(answer: tuple[Route, Map, Background | None] | None) -> None:
+    if answer is None:
+        return
+    route, plan, land = answer
+    with elements.card("Route" if route.is_moving else "Position", classes="route-card"):
+        _whereabouts(route, None)
+        MapCanvas(plan, land, {}).trace(route)
+        with elements.note(_route_caption(route)):
+            elements.link("Open the map", elements.address("/map", {"twin": route.twin_id}))
+
+
+def _whereabouts(route: Route, at_us: int | None) -> None:
+    """Adds `Near Kassel, Germany, 3 Jan 14:00 CET`, if the route has a position by a time."""
+    fixes = [each for each in route.fixes if at_us is None or each.time_us <= at_us]
+    if fixes and route.source.geographic:
+        (time_us, point), text = fixes[-1], words.position(fixes[-1].point)
+        with elements.line():
+            elements.term(text[:1].upper() + text[1:], atlas.coordinates(point), "value")
+            elements.text(f" on {words.moment(time_us)}", "note")
+
+
+def _route_caption(route: Route) -> str:
+    text = "Some positions are missing, or hidden from you. " * route.has_gaps
+    if not route.is_moving:
+        return text
+    (time_us, point), count = route.fixes[0], plural(len(route.fixes), "position")
+    start = f" ({words.position(point)})" if route.source.geographic else ""
+    return f"{'The last ' * route.is_cut}{count} since {words.moment(time_us)}{start}. {text}"
+
+
+class _Chosen(NamedTuple):
+    twin: TwinDetail
+    condition: Described
+    route: Route | None
+    value: Value | None
+    at: str
+
+
 class _TwinCard:
-    """The chosen twin with one value, who reported it, and a small chart of it."""
+    """The chosen twin: its condition and route, one value, who reported it, and a small chart."""
 
     def __init__(
-        self, visit: Visit, plan: Map, slider: TimeSlider, scales: dict[str, Scale | None]
+        self,
+        visit: Visit,
+        plan: Map,
+        slider: TimeSlider,
+        scales: dict[str, Scale | None],
+        canvas: MapCanvas,
     ) -> None:
+        self._canvas = canvas
+        self._routed: tuple[object, Route | None] = None, None
         self._visit, self._plan, self._slider, self._scales = visit, plan, slider, scales
         self._twin_id = ""
         self._charted: tuple[str, str, object] | None = None
@@ -287,14 +392,21 @@ class _TwinCard:
         self._twin_id = twin_id
         await self.refresh()
 
-    async def _load(self) -> tuple[TwinDetail, Vocabulary, Value | None, str] | None:
+    async def _route(self, twin: TwinDetail) -> Route | None:
+        if self._routed[0] != (state := (twin.id, twin.version, twin.series, twin.private_series)):
+            self._routed = state, await self._visit.ask(routes.of_twin, twin.id)
+        return self._routed[1]
+
+    async def _load(self) -> _Chosen | None:
         twin_id, at_us = self._twin_id, self._slider.at_us
         wanted = [scale.quantity.key for scale in self._scales.values() if scale]
+        route = None
         try:
             if not twin_id:
                 return None
             twin, key, value = await self._visit.ask(_value_of, twin_id, wanted, self._plan, at_us)
-            model = await self._visit.ask(vocabulary.of_model, twin.model)
+            condition = (await self._visit.ask(conditions.of_twins, [twin.id]))[twin.id]
+            model, route = condition.model, await self._route(twin)
             await self._visit.reload_after_loss((twin_id, it.key) for it in twin.private_series)
             if not key:  # its series may have expired
                 self._charted = self._drawing = None
@@ -302,18 +414,19 @@ class _TwinCard:
                 plot = await self._visit.ask(plots.plot, twin_id, key, zone=viewer_zone.current())
                 self._drawing = drawings.of_plot(plot, model) if plot.chart.buckets[1:] else None
                 self._charted = twin_id, key, (twin.version, twin.series)
-            return twin, model, value, self._slider.at
+            return _Chosen(twin, condition, route, value, self._slider.at)
         finally:
+            self._canvas.trace(route, at_us)
             current = self._charted is not None and self._charted[0] == twin_id
             self._chart_box.set_visibility(current and self._drawing is not None)
             if self._drawing:
                 self._chart.draw(self._drawing, marks_us=[] if at_us is None else [at_us])
 
-    def _draw(self, answer: tuple[TwinDetail, Vocabulary, Value | None, str] | None) -> None:
+    def _draw(self, answer: _Chosen | None) -> None:
         if answer is None:
             elements.empty("Choose a twin", "Click it, or use the arrow keys on the map.")
             return
-        twin, model, value, at = answer
+        (twin, condition, route, value, at), model = answer, answer.condition.model
         with elements.line(classes="card-head"):
             with elements.line():
                 Tag("h2", "name", twin.id)
@@ -321,6 +434,12 @@ class _TwinCard:
                 if twin.retired:
                     elements.retired_mark()
             elements.link("Open", elements.address(f"/twins/{twin.id}", {"at": at}), "button")
+        with elements.line("Now: " if at else ""):
+            conditions.mark(condition)
+        elements.note(" ".join([*conditions.causes(condition), conditions.holder(condition)]))
+        if route:
+            _whereabouts(route, self._slider.at_us)
+            elements.note(_route_caption(route))
         if value is None and twin.private_series:
             elements.note("It has private readings, but no number that you can see.")
             elements.warnings([*filter(None, (it.doubt(None) for it in twin.private_series))][:1])
