@@ -125,7 +125,9 @@ def agreed(verifier: HtmlVerifier, file: ProofFile, folder: Path) -> str:
     """Asserts that the page has the command's verdict and overview, and returns the verdict."""
     verdict, *overview = command_says(file, folder)
     assert verifier.check(file) == verdict, file.name
-    assert verifier.texts("#overview p, #reason p:not(.note, :has(b))") == overview, file.name
+    assert verifier.texts("#answer > p, #overview p, #reason p:not(.note, :has(b))") == overview, (
+        file.name
+    )
     return verdict
 
 
@@ -257,13 +259,37 @@ def test_a_case_says_on_its_first_screen_who_warned_before_the_failure(shared, t
     *_, alarm, fire = shared.on_first_screen("#timeline tr.alarm, #timeline tr.sample")
     assert alarm.startswith("1 2 March 2026 01:00:00 UTC Alarm: hot · company: utility the rule")
     assert "10 hours and 12 minutes after the alarm hot, which was recorded first." in fire
-    assert shared.on_first_screen("#signed-by") == [
+    assert shared.texts("#signers summary") == [
         "Signed by 2 of its 2 companies: maker and utility."
     ]
     assert shared.texts("figure h2") == [
         "pack-7's heat, in degreeCelsius",
         'pack-7\'s soh ("State of health"), in percent',
     ]
+
+
+def test_verdict_answer_and_chart_are_on_the_first_screen_and_the_rest_is_folded(tab):
+    private = {each.name: each for each, _ in published_files_2("bundles-3.json")}
+    case = dispute().file("fair case", fair_case())
+    verifier = HtmlVerifier(tab)
+    for file, has_chart, has_alarm in (
+        (RECEIPT, False, False),
+        (private["erased and expired"], True, False),
+        (passport(), True, True),
+        (case, True, True),
+    ):
+        verifier.check(file)
+        for size in (SMALL_LAPTOP, PHONE):
+            tab.set_viewport_size(size)
+            assert len(verifier.on_first_screen("#verdict, #answer, #chart")) == 2 + has_chart
+        assert tab.is_visible("#answer.alarmed") == has_alarm
+        assert tab.locator(":is(#signers, #limits, #words, #identity):not([open])").count() == 4
+
+
+def test_a_caveat_about_this_very_case_is_not_folded(shared):
+    shared.check(next(each for each in dispute_files() if each.name == "dated back"))
+    assert "recorded LATER" in shared.page.inner_text("#caveats")
+    assert not shared.page.is_visible("#overview p")
 
 
 WHO_HAD_IT = {
@@ -396,11 +422,12 @@ def test_the_page_is_accessible_fits_a_phone_and_prints_only_the_result(offline,
     assert axe(tab) == []
     tab.set_viewport_size(PHONE)
     assert not scrolls_sideways(tab)
-    tops = [tab.locator(it).bounding_box()["y"] for it in ("#headline", "#timeline", "#sentences")]
+    tops = [tab.locator(it).bounding_box()["y"] for it in ("#answer", "#timeline", "#limits")]
     assert tops == sorted(tops)
+    tab.evaluate("dispatchEvent(new Event('beforeprint'))")
     tab.emulate_media(media="print")
     assert tab.locator("button:visible, input:visible").count() == 0
-    assert tab.is_visible("#identity")
+    assert tab.is_visible("#identity dl")
     tab.close()
 
 

@@ -16,7 +16,7 @@ from twinledger.cli import verify_page
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json, report
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, wants_json
+from twinledger.cli.shell.output import explains, print_json, wants_json
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.verify_page import InputFile, Inputs
@@ -35,13 +35,13 @@ from twinledger.proofs import approvals, erasures, traces
 from twinledger.proofs.bundle import MAX_BYTES, Bundle
 from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.recovery import check_not_truncated
-from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.checking.totals import check_samples, order_of_recording
 from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
 from twinledger.proofs.verify import verify as verify_bundle
+from twinledger.proofs.wording.catalogue import say, sentences
 from twinledger.proofs.wording.phrases import plural
-from twinledger.proofs.wording.series import totals_of
+from twinledger.proofs.wording.shapes import totals_of
 from twinledger.twins import state_kinds
 
 if TYPE_CHECKING:
@@ -49,30 +49,6 @@ if TYPE_CHECKING:
 else:
     series_checks = deferred("twinledger.proofs.checking.series")
 
-_FAILURES: Final = {
-    Code.PROOF_NOT_ANCHORED: "Nothing shows yet that this file comes from the real ledger: anybody"
-    " can invent a ledger and a file that fits it.",
-    Code.PROOF_WRONG_CHAIN: "This file does not come from the ledger whose chain id you gave.",
-    Code.PROOF_TRUNCATED: "The companies once signed this, but later restarted the ledger from an"
-    " earlier point, without it.",
-    Code.TRACE_INCOMPLETE: "The list is not complete: the file itself shows that one is missing.",
-    Code.ERASURE_UNCONFIRMED: "This file does not show that every holder destroyed the data.",
-    Code.SAMPLES_DIFFER: "The proof is valid, but the file of samples does not agree with it.",
-    Code.NO_HOURLY_TOTALS: "The proof is valid, but it cannot vouch for a file of samples.",
-    Code.FILE_DIFFERS: "The proof is valid, but the file is not the one that it describes.",
-    Code.NO_FILE_PROVEN: "The proof is valid, but it cannot vouch for a file.",
-}
-_OF_VALID_PROOFS: Final = (
-    Code.PROOF_TRUNCATED,
-    Code.TRACE_INCOMPLETE,
-    Code.SAMPLES_DIFFER,
-    Code.NO_HOURLY_TOTALS,
-    Code.FILE_DIFFERS,
-    Code.NO_FILE_PROVEN,
-)
-"""The failures after which the proof is still evidence: against a recovery, a list or a file."""
-_FAILED: Final = "The check failed: a file may be damaged, altered, or not a proof at all."
-_NO_VERDICT: Final = "Do not rely on this file. That does not show that what it claims is false."
 _EXIT_IN_PART: Final = 3
 _TERMINAL_LINES_MAX: Final = 60
 """More lines of 100 columns after the limits would push the overview out of a terminal's sight."""
@@ -81,7 +57,7 @@ _TERMINAL_LINES_MAX: Final = 60
 @exampled_command(
     example="""
 twinledger verify pump-7.proof --chain-id 64HEX
-twinledger verify pump-7.proof --chain-id 64HEX --brief
+twinledger verify pump-7.proof --chain-id 64HEX --explain
 twinledger verify pump-7.proof --chain-id 64HEX --html pump-7.html
 twinledger verify pump-7.proof --trusted-head head.proof --json
 twinledger verify receipt.proof --chain-id 64HEX --recovery recovery.json
@@ -124,7 +100,7 @@ twinledger verify manual.proof --chain-id 64HEX --file manual.pdf
     metavar="OUT",
     help="Also write a page to print. If the check fails, an earlier page there is removed.",
 )
-@click.option("--brief", is_flag=True, help="End the text after what this does not prove.")
+@click.option("--brief", is_flag=True, help="Print who signed and the limits, but no details.")
 @click.option("--text", is_flag=True, help="Read each value of --samples as a text, such as 0071.")
 @click.option(
     "--drop-repeats",
@@ -146,10 +122,11 @@ def verify(
     drop_repeats: bool,
     mapping: TableMapping,
 ) -> None:
-    """Checks a proof file and says what it proves, who signed, and what it does not prove.
+    """Checks a proof file and says what it proves.
 
-    Needs no network. Exits 0 if the claim is proven, otherwise 1 with an error code. It begins with
-    an overview of half a page. On a terminal, long details are left out; a file or a pipe gets all.
+    Needs no network. Exits 0 if the claim is proven, otherwise 1 with an error code. PROVEN means
+    that the ledger recorded it, not that it is true or that all is well: --explain adds what the
+    proof does not show. A file or a pipe also gets the signers and all details.
     A private series with a gap or a disputed seal is PROVEN IN PART, with the exit code 3.
 
     You need the chain id: 64 digits and letters that identify the ledger. Get it from the
@@ -324,9 +301,7 @@ def _reporting_failure() -> Iterator[None]:
     except LedgerError as failure:
         context = click.get_current_context()
         error = LedgerError(failure.code, legible(failure.detail))  # it may quote the file
-        summary = [_FAILURES.get(error.code, _FAILED)]
-        if error.code not in _OF_VALID_PROOFS:
-            summary.append(_NO_VERDICT)
+        summary = sentences(f"failure[{error.code.name}]")
         if wants_json():
             content = {**error_json(error), "proven": False, "summary": summary}
             click.echo(json.dumps(content), err=True)
@@ -362,15 +337,17 @@ def _page_errors(page: Path) -> Iterator[None]:
 
 
 def _print(proven: Proven, *, brief: bool) -> None:
-    width = max(len(member) for member, _ in proven.signatures)
-    signatures = [f"{member:<{width}}  {words}" for member, words in proven.signatures]
-    overview = proven.overview
-    sections = [
-        _section("PROVEN" if proven.is_complete else "PROVEN IN PART", overview),
-        _section("WHO SIGNED", [*signatures, proven.quorum_sentence]),
-        _section("WHAT THIS DOES NOT PROVE", proven.not_proven),
-    ]
-    if not brief:
+    overview, with_limits = proven.overview, brief or explains()
+    # A script may read the signers and the details, so a file or a pipe always gets them.
+    with_more = with_limits or not sys.stdout.isatty()
+    sections = [_section("PROVEN" if proven.is_complete else "PROVEN IN PART", overview)]
+    if with_more:
+        width = max(len(member) for member, _ in proven.signatures)
+        signatures = [f"{member:<{width}}  {words}" for member, words in proven.signatures]
+        sections.append(_section("WHO SIGNED", [*signatures, proven.quorum_sentence]))
+    if with_limits:
+        sections.append(_section("WHAT THIS DOES NOT PROVE", proven.not_proven))
+    if with_more and not brief:
         sections.append(_in_full(proven, overview))
     click.echo("\n\n".join(sections))
 
@@ -393,30 +370,26 @@ def _section(title: str, lines: Iterable[str]) -> str:
 
 def _details(proven: Proven) -> Iterator[str]:
     """Yields the technical statements, the head, and every value in full."""
-    head, facts = proven.certificate.checkpoint, proven.claim.facts
+    facts = proven.claim.facts
     yield from proven.sentences
-    yield f"Chain {proven.chain_id.hex()}."
-    yield f"Head of height {head.height}, root {head.root.hex()}."
-    for witness, seconds in proven.signers:
-        yield f"Cosigned by {witness} at {time_text(seconds * 1_000_000)}."
+    yield from sentences("head_details", proven.chain_id, proven.certificate)
     for twin in facts.get("twins", [facts.get("twin", {})]):
         for kind in state_kinds.TABLE.leaf_kinds:
             yield from (_leaf_line(twin, leaf) for leaf in twin.get(kind.plural, ()))
     if leaf := facts.get("leaf"):
         yield _leaf_line(facts["twin"], leaf)
     if opening := facts.get("opening"):
-        yield f"Opened: {_json_text(opening)}"
+        yield say("opening_detail", _json_text(opening))
     for period in totals_of(facts).get("periods", ()):
         figures = {key: period[key] for key in ("count", "min", "max", "sum", "digest")}
-        span = f"From {time_text(period['from_us'])} to {time_text(period['to_us'])}"
-        yield f"{span}: {_json_text(figures) if period['count'] else 'no samples'}"
+        yield say("period_detail", period, _json_text(figures))
     for sample in totals_of(facts).get("samples", ()):
-        yield f"Sample at {time_text(sample['time_us'])}: {_json_text(sample['value'])}"
+        yield say("sample_detail", sample, _json_text(sample["value"]))
     for index, operation in enumerate(facts.get("operations", ())):
-        yield f"Requested as operation {index}: {_json_text(operation)}"
+        yield say("operation_detail", index, _json_text(operation))
     for update in facts.get("updates", ()):
-        content = "PRUNED" if update["pruned"] else _json_text(update["operation"])
-        yield f"Version {update['version']} at height {update['origin']['height']}: {content}"
+        content = "" if update["pruned"] else _json_text(update["operation"])
+        yield say("update_detail", update["version"], update["origin"]["height"], content)
 
 
 def _leaf_line(twin: dict[str, Any], leaf: dict[str, Any]) -> str:

@@ -24,7 +24,8 @@ from twinledger.proofs.checking.result import CheckedClaim, Proven
 from twinledger.proofs.checking.trust import TrustState, errors_as
 from twinledger.proofs.claims import TransactionClaim
 from twinledger.proofs.verify import verify
-from twinledger.proofs.wording.approvals import approval_in
+from twinledger.proofs.wording.catalogue import say, sentences
+from twinledger.proofs.wording.summaries import approval_in
 from twinledger.twins.approvals import Answer, ApprovalRecord, ApprovalStatus, approval_hash
 from twinledger.twins.effects import EffectRecord
 from twinledger.twins.operations.approvals import approval_salt
@@ -35,10 +36,6 @@ from twinledger.v1.transaction_pb2 import TransactionBody
 FIRST_LINE: Final = b"twinledger-approval/v1\n"
 _BUNDLES_MAX: Final = 260
 _CHOICES_MAX: Final = 4_096
-_LIMITS: Final = (
-    "That the reasons are true, or that the approvers understood what they signed.",
-    "Answers that were later replaced by another answer for the same party.",
-)
 
 
 class _Signed(NamedTuple):
@@ -120,11 +117,12 @@ def check_approval(proofs: Sequence[Proven]) -> Proven:
             raise _invalid("an answer did not sign the hash of what was asked for")
     statements = (
         *start.claim.statements,
-        f"What was asked for has the hash {asked_hash.hex()}, and each answer signs that hash.",
+        say("approval_statement", asked_hash),
         *(line for each in proofs[1:] for line in each.claim.statements),
     )
     facts = start.claim.facts | {"approval": _facts(record, start, transactions)}
-    return replace(start, claim=CheckedClaim(start.claim.header, statements, _LIMITS, facts))
+    limits = tuple(sentences("limits[approval]", None))
+    return replace(start, claim=CheckedClaim(start.claim.header, statements, limits, facts))
 
 
 def _signed(proven: Proven) -> _Signed:

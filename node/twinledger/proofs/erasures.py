@@ -6,7 +6,6 @@ signed with a witness key that the file proves. See ``docs/formats/segments.md``
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -17,14 +16,12 @@ from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.content.collection_statement import CollectionStatement
 from twinledger.ledger.content.statement import Statement
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.limits import DAY_US
 from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.result import CheckedClaim, Proven
 from twinledger.proofs.checking.trust import TrustState, errors_as
 from twinledger.proofs.claims import PartProof, PartsClaim, StateClaim
 from twinledger.proofs.verify import verify
-from twinledger.proofs.wording.phrases import moment, name, plural, some
+from twinledger.proofs.wording.catalogue import sentences
 from twinledger.twins.content.records import Content
 from twinledger.twins.private.bindings import PrivateSeries
 from twinledger.twins.private.collections import (
@@ -36,14 +33,6 @@ from twinledger.twins.private.collections import (
 from twinledger.v1.content_pb2 import HolderStatement
 
 FIRST_LINE: Final = b"twinledger-erasure/v1\n"
-_NAMED_MAX: Final = 6
-_LIMITS: Final = (
-    "That no copy exists: each confirmation is only a company's word.",
-    "Anything about what was recorded, erased or unshared after that block.",
-    "Anything about backups, exports, or what people and programs have read.",
-    "Anything about the twin's other data. Public values and samples cannot be erased.",
-    "If a series was for all companies: that those who have since left destroyed theirs.",
-)
 
 Signed = dict[tuple[str, str], HolderStatement]
 """Statements by member, and by the path of content or the id of a collection."""
@@ -149,12 +138,17 @@ def verify_erasure(raw: bytes, chain_id: bytes | None, trusted: TrustState | Non
         raise LedgerError(Code.ERASURE_UNCONFIRMED, f"it lacks the word of {', '.join(owing)}")
     confirmed = {duty: it for duty, it in statements.items() if it is not None}
     facts = [duty._asdict() | {"signed_at_us": it.time_us} for duty, it in confirmed.items()]
+    done = [
+        duty._asdict() | {"time_us": it.time_us, "mirrors": getattr(it, "mirrors", 0)}
+        for duty, it in confirmed.items()
+    ]
+    shape = {"header": records.claim.header, "id": twin.id, "duties": duties, "confirmed": done}
     checked = CheckedClaim(
         records.claim.header,
         records.claim.statements,
-        _LIMITS,
+        tuple(sentences("limits[erasure]", shape)),
         records.claim.facts | {"erasure": facts},
-        summary=tuple(_sentences(twin.id, records.claim.header, duties, confirmed)),
+        summary=tuple(sentences("summary[erasure]", shape)),
     )
     return replace(records, claim=checked)
 
@@ -199,40 +193,3 @@ def _confirmation(
             )
             return of_path if of_path.confirms(duty.asked) else None
     return None
-
-
-def _sentences(
-    twin_id: str,
-    header: BlockHeader,
-    duties: list[Duty],
-    confirmed: dict[Duty, Statement | CollectionStatement],
-) -> Iterator[str]:
-    former = " Some was for all companies: any that has left was not asked, and may still have it."
-    lost = [each for each in confirmed if each.asked] or confirmed  # a retention is no erasure
-    yield (
-        f"Every company that had to destroy private data of twin {name(twin_id)} at"
-        f" {_paths(lost)} as of {moment(header.time_us)} (block {header.height}) has confirmed"
-        f" that it did.{former if any(each.is_of_all for each in confirmed) else ''}"
-    )
-    held = {(each.member, each.path) for each in duties if each.holds}
-    groups = defaultdict[tuple[str, str], list[Duty]](list)
-    for each in confirmed:
-        if each.asked:
-            part = "what was taken from it" if (each.member, each.path) in held else "all it had"
-            groups[each.member, part].append(each)
-        if each.first_day:
-            part = f"any expired samples, from before {moment(each.first_day * DAY_US)},"
-            groups[each.member, part].append(each)
-    for (member, part), group in sorted(groups.items()):
-        last = max((confirmed[each] for each in group), key=lambda it: it.time_us)
-        mirrors = max(getattr(confirmed[each], "mirrors", 0) for each in group)
-        also = f", also in its {plural(mirrors, 'mirror')}" if mirrors else ""
-        when = moment(last.time_us)
-        yield f"{name(member)} stated on {when} that it destroyed {part} of {_paths(group)}{also}."
-    for member in sorted({member for member, _ in held}):
-        kept = _paths(each for each in duties if each.holds and each.member == member)
-        yield f"STILL HELD: {name(member)} may keep data of {kept}."
-
-
-def _paths(duties: Iterable[Duty]) -> str:
-    return some([name(path) for path in sorted({each.path for each in duties})], _NAMED_MAX)

@@ -20,15 +20,10 @@ from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.checking.result import CheckedClaim, Proven
 from twinledger.proofs.checking.trust import TrustState, errors_as
 from twinledger.proofs.verify import verify
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.catalogue import say, sentences
 
 FIRST_LINE: Final = b"twinledger-trace/v1\n"
 TWINS_MAX: Final = 2_000
-_LIMITS: Final = (
-    "Anything about relationships that were never recorded, or were removed before this block.",
-    "That nothing was added after this block. The sender chose the block: check its date.",
-    "Anything about twins that only point to these.",
-)
 
 
 def encode_trace(bundles: Sequence[bytes]) -> bytes:
@@ -82,12 +77,8 @@ def check_trace(proofs: Sequence[Proven]) -> Proven:
     twins = _walk({each.claim.facts["twin"]["id"]: each for each in proofs})
     if len(twins) != len(proofs):
         raise LedgerError(Code.PROOF_INVALID, "it has a twin twice, or one that nothing leads to")
-    whole = (
-        f"This file proves {plural(len(twins), 'twin')} whole after that block, and each"
-        " of their relationships leads to one of them."
-    )
-    statements = (*start.claim.statements, whole)
-    limits = (*_LIMITS, *start.claim.not_proven)
+    statements = (*start.claim.statements, say("trace_statement", len(twins)))
+    limits = tuple(sentences("limits[trace]", None))
     facts = {"trace": twins[0]["id"], "twins": twins}
     return replace(start, claim=CheckedClaim(header, statements, limits, facts))
 

@@ -180,7 +180,7 @@ def test_an_outsider_verifies_the_old_capacity_in_a_browser_but_no_altered_one(e
     with launched() as browser, watched(browser.new_context(offline=True).new_page()) as page:
         verifier = HtmlVerifier(page)
         assert verifier.check(file) == "PROVEN"
-        overview = " ".join(verifier.texts("#overview p"))
+        overview = " ".join(verifier.texts("#answer > p, #overview p"))
         assert "the ledger held 98.5 as pack-7's capacity." in overview
         assert verifier.check(replace(file, raw=altered)) == "NOT PROVEN"
 

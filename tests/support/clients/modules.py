@@ -1,6 +1,7 @@
 """Calls single functions of the built TypeScript package, to compare them with Python's."""
 
 import json
+import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
@@ -39,8 +40,14 @@ def agreed_verdicts(
 ) -> list[str]:
     """Asserts that two functions accept the same calls and refuse the others in the same words."""
     verdicts = [_verdict(python, each) for each in calls]
-    assert evaluated(path, f"calls.map(verdict({function}))", calls) == verdicts
+    others = evaluated(path, f"calls.map(verdict({function}))", calls)
+    assert [*map(without_json_fault, others)] == [*map(without_json_fault, verdicts)]
     return verdicts
+
+
+def without_json_fault(text: str) -> str:
+    """Drops how a file is not JSON, which each language says in its own words."""
+    return re.sub(r"(the file is not JSON|\S+ is no JSON|a key appears twice).*", "not JSON", text)
 
 
 def _verdict(check: Callable[..., object], arguments: Sequence[Any]) -> str:

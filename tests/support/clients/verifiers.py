@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cli.commands import invoke
+from tests.support.clients.modules import without_json_fault
 from tests.support.clients.toolchains import npm_package, run
 from tests.support.proofs.files import ProofFile
 
@@ -35,7 +36,7 @@ class Verifiers:
         for field, option in OPTIONS.items():
             if (raw := getattr(file, field)) is not None:
                 words += [option, self._written(field, raw)]
-        done = invoke("verify", self._written("proof", file.raw), *words)
+        done = invoke("verify", self._written("proof", file.raw), "--explain", *words)
         code = re.search(r"^Error (\w+):", done.stderr, re.MULTILINE)
         return [code[1] if code else "PROVEN", (done.stdout + done.stderr).removesuffix("\n")]
 
@@ -55,6 +56,7 @@ class Verifiers:
                 recovery=file.recovery,
                 attached=file.attached,
             )
+            text, other_text = without_json_fault(text), without_json_fault(other_text)
             assert [other_code, *other_text.split("\n")] == [code, *text.split("\n")], file.name
             verdicts[code] += 1
         return verdicts

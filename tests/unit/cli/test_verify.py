@@ -38,7 +38,7 @@ def test_a_proof_from_genesis_is_proven_under_the_chain_id(name: str, tmp_path: 
     assert done.exit_code == 0, done.output
     assert done.output.startswith("PROVEN\n")
     titles = [line for line in done.output.splitlines() if line and not line.startswith("  ")]
-    assert titles == ["PROVEN", "WHO SIGNED", "WHAT THIS DOES NOT PROVE", "TECHNICAL DETAILS"]
+    assert titles == ["PROVEN", "WHO SIGNED", "TECHNICAL DETAILS", "(--explain says more)"]
 
 
 @pytest.mark.parametrize("name", [name for name, case in CASES.items() if case.head])
@@ -278,7 +278,7 @@ def titles_in(output: str) -> list[str]:
 
 
 def test_a_long_statement_follows_the_overview_the_signers_and_the_limits(tmp_path: Path, run: Run):
-    output, brief = run(*passport(tmp_path)).output, run(*passport(tmp_path), "--brief").output
+    output, brief = (run(*passport(tmp_path), each).output for each in ("--explain", "--brief"))
     result = json.loads(run(*passport(tmp_path), "--json").output)
 
     assert titles_in(brief) == ["PROVEN", "WHO SIGNED", "WHAT THIS DOES NOT PROVE"]
@@ -288,9 +288,13 @@ def test_a_long_statement_follows_the_overview_the_signers_and_the_limits(tmp_pa
 
 
 @pytest.mark.slow
-def test_long_details_do_not_push_the_overview_out_of_a_terminal(tmp_path: Path):
+@pytest.mark.parametrize("options", [[], ["--explain"]])
+def test_a_terminal_gets_the_answer_and_never_long_details(tmp_path: Path, options: list[str]):
     ours, terminal = pty.openpty()
-    command, raw = [Path(sys.executable).with_name("twinledger"), *passport(tmp_path)], b""
+    command, raw = (
+        [Path(sys.executable).with_name("twinledger"), *passport(tmp_path), *options],
+        b"",
+    )
     with subprocess.Popen(command, stdout=terminal), os.fdopen(ours, "rb", 0) as screen:
         os.close(terminal)
         with suppress(OSError):  # the end of a terminal's output
@@ -298,8 +302,9 @@ def test_long_details_do_not_push_the_overview_out_of_a_terminal(tmp_path: Path)
                 raw += chunk
 
     output = raw.decode()
-    assert titles_in(output) == ["PROVEN", "WHO SIGNED", "WHAT THIS DOES NOT PROVE", "DETAILS"]
-    assert "more lines are not shown. To read them, send the output to a file" in output
+    explained = ["WHO SIGNED", "WHAT THIS DOES NOT PROVE", "DETAILS"] if options else []
+    assert titles_in(output) == ["PROVEN", *explained]
+    assert ("more lines are not shown. To read them, send the output" in output) == bool(options)
 
 
 def test_the_page_of_a_history_has_its_alarms_before_the_signers(tmp_path: Path, run: Run):

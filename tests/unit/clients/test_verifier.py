@@ -37,7 +37,8 @@ from twinledger.client.operations import register_model
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.json_form import operation_json
 from twinledger.proofs.building.reads import block_claim
-from twinledger.proofs.wording.operations import ACTIONS, PROPOSALS, describe
+from twinledger.proofs.wording.catalogue import variants
+from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import rounded
 from twinledger.v1.operation_pb2 import Operation
 
@@ -175,7 +176,7 @@ def test_every_operation_and_proposal_is_worded_alike(verifiers: Verifiers):
         assert verifiers.typescript(operation=each.SerializeToString()) == expected
         if "cannot read" not in done:
             worded |= {each.WhichOneof("kind"), each.propose.WhichOneof("change")}
-    assert worded == {None, *ACTIONS, *PROPOSALS}
+    assert worded == {None, *variants("operation"), *variants("proposal")}
 
 
 def test_a_block_with_every_operation_reads_alike(verifiers: Verifiers):

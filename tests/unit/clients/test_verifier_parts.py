@@ -3,7 +3,6 @@
 import json
 import random
 import re
-import sys
 from base64 import b64decode
 from collections.abc import Callable
 from dataclasses import asdict
@@ -88,7 +87,6 @@ def damaged(raw: bytes, chance: random.Random) -> bytes:
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(sys.version_info >= (3, 12), reason="the details quote Python 3.11's parsers")
 @pytest.mark.parametrize("kind", PARSERS)
 def test_a_damaged_text_file_is_refused_in_the_same_words(kind: str):
     parse, module, function, raw = PARSERS[kind]

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.proofs.repairs import repair_files
 from twinledger.proofs.verify import verify
-from twinledger.proofs.wording.disclosure import _contents
+from twinledger.proofs.wording.catalogue import sentences as template
 from twinledger.v1.operation_pb2 import Operation
 
 
@@ -124,7 +124,11 @@ def test_the_disclosure_names_what_it_has_no_words_for():
     newer.raise_event.MergeFromString(b"\xf8\x07\x01")
     correction = Operation(correct_samples={"changes": [{"old_value": {}, "new_value": {}}]})
 
-    assert [it for each in (Operation(), newer, correction) for it in _contents(each, set())] == [
+    assert [
+        it
+        for each in (Operation(), newer, correction)
+        for it in template("further_contents", each, set())
+    ] == [
         "an operation that this version cannot read",
         "raise event, with fields that this version cannot read",
         "correct samples, with changes (new value and old value)",

@@ -15,9 +15,9 @@ from twinledger.proofs import approvals, traces
 from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import verify
-from twinledger.proofs.wording.approvals import execution_sentences
+from twinledger.proofs.wording.catalogue import say
 from twinledger.proofs.wording.overviews import _WARNINGS, _warnings
-from twinledger.proofs.wording.totals import totals_sentences
+from twinledger.proofs.wording.shapes import file_remarks
 
 
 def proven(file: ProofFile) -> Proven:
@@ -156,10 +156,10 @@ def test_every_kind_of_warning_is_recognized_in_a_real_sentence():
     sentences = {each for result in results for each in result.summary}
     totals = next(it.claim for it in results if it.claim.facts.get("totals"))
     checked = {**totals.facts, "samples": {"name": "heat.csv", "outside": 3}}
-    sentences.update(totals_sentences(totals.header, checked))
-    sentences.update(execution_sentences([Event(EventKind.APPROVAL_DEFERRED, "1", 0)], {}))
+    sentences.update(file_remarks(checked))
+    sentences.add(say("execution", Event(EventKind.APPROVAL_DEFERRED, "1", 0), None))
     recognized = {kind for each in sentences for kind in _warnings(each)}
-    assert [each.label for each in _WARNINGS if each not in recognized] == []
+    assert [each for each in _WARNINGS if each not in recognized] == []
 
 
 def _rare_files():

@@ -35,8 +35,8 @@ from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import trusted_head, verify
-from twinledger.proofs.wording.leaves import LEAF_WORDS
-from twinledger.proofs.wording.operations import ACTIONS, complete, describe
+from twinledger.proofs.wording.catalogue import SOURCES, complete, say
+from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import moment, value
 from twinledger.twins.reading import relationships
 from twinledger.v1.operation_pb2 import Operation
@@ -174,10 +174,10 @@ def test_every_operation_has_words_for_done_and_for_requested(operation: Operati
     assert done != requested or done.startswith(("cast", "set "))  # the same in both tenses
 
 
-def test_a_kind_of_operation_without_words_stops_the_import():
-    without = {kind: words for kind, words in ACTIONS.items() if kind != "vote"}
+def test_a_kind_of_operation_without_words_stops_the_import(monkeypatch):
+    monkeypatch.delitem(SOURCES, "operation[vote]")
     with refused(Code.INTERNAL, "has no words for vote"):
-        complete(without, Operation.DESCRIPTOR.oneofs_by_name["kind"].fields)
+        complete("operation", Operation.DESCRIPTOR.oneofs_by_name["kind"].fields)
 
 
 def test_an_operation_of_a_newer_version_is_not_guessed_at():
@@ -244,9 +244,8 @@ def test_a_rule_is_not_said_to_keep_out_those_whom_no_rule_binds():
 
 
 def test_an_absent_path_is_not_said_to_be_missing_from_a_table_above_it():
-    absent = LEAF_WORDS["property"].absent
-    assert "stored under a shorter name" in absent("pump-7", "reported/limits/low")
-    assert "shorter name" not in absent("pump-7", "reported/limits")
+    assert "stored under a shorter name" in say("absent[else]", "pump-7", "reported", "limits/low")
+    assert "shorter name" not in say("absent[else]", "pump-7", "reported", "limits")
 
 
 @pytest.mark.parametrize(

@@ -30,9 +30,7 @@ from twinledger.ledger.state import StateDraft
 from twinledger.node.certifying.state_difference import state_difference
 from twinledger.node.services.rendering import twin_message
 from twinledger.proofs.verify import verify
-from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords
-from twinledger.proofs.wording.operations import complete
-from twinledger.proofs.wording.phrases import name, value
+from twinledger.proofs.wording.catalogue import SOURCES, complete
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import NoBodies
 from twinledger.storage.chain.record_names import name_record
@@ -81,10 +79,11 @@ NOTE = TwinLeafKind(
     read=lambda _twin_id, _key, record: record["text"],
     indexes=(BY_TEXT,),
 )
-NOTE_WORDS = LeafWords(
-    present=lambda twin_id, note: f"the note {value(note['text'])} on {name(twin_id)}",
-    absent=lambda twin_id, key: f"no {name(key)} on {name(twin_id)}",
-)
+NOTE_WORDS = {
+    "present[note]": (["twin_id", "it"], " the note {value(it.text)} on {name(twin_id)}"),
+    "absent[note]": (["twin_id", "top", "rest"], " no {top}/{name(rest)} on {name(twin_id)}"),
+    "leaf_count[note]": (["count"], " [count?{plural(count, 'note')}]"),
+}
 
 
 def write_notes(state: StateDraft, operation: Any, context: Context) -> Event:
@@ -105,7 +104,8 @@ def write_notes(state: StateDraft, operation: Any, context: Context) -> Event:
 def ledger(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Ledger]:
     """A pump with two notes; a third was deleted, and one has had another text."""
     monkeypatch.setattr(state_kinds, "TABLE", KindTable(*TABLE.kinds, NOTE))
-    monkeypatch.setitem(LEAF_WORDS, NOTE.name, NOTE_WORDS)
+    for template, source in NOTE_WORDS.items():
+        monkeypatch.setitem(SOURCES, template, source)
     monkeypatch.setitem(KINDS, "update_twin", replace(KINDS["update_twin"], apply=write_notes))
     ledger = Ledger(tmp_path)
     ledger.commit(create("pump", set_("flow", 1)))
@@ -200,7 +200,7 @@ def test_a_plain_read_fails_rather_than_leave_out_a_kind_that_it_cannot_show(led
 
 def test_a_kind_without_words_is_refused():
     with refused(Code.INTERNAL, "no words for note"):
-        complete(LEAF_WORDS, KindTable(*TABLE.kinds, NOTE).leaf_kinds)
+        complete("present", KindTable(*TABLE.kinds, NOTE).leaf_kinds)
 
 
 def test_a_new_kind_is_proven_only_to_its_readers(ledger: Ledger):

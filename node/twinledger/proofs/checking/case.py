@@ -28,13 +28,12 @@ from twinledger.proofs.checking.reads import (
     check_value,
     checked_part,
 )
-from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.series import read_series, series_limits
+from twinledger.proofs.checking.result import CheckedClaim, checked_claim
+from twinledger.proofs.checking.series import read_series
 from twinledger.proofs.checking.timeline import Happening, timeline_and_links
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.proofs.checking.transactions import check_effects
 from twinledger.proofs.checking.trust import check_included, errors_as
-from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import (
     BlockReceipts,
     BlockState,
@@ -45,10 +44,8 @@ from twinledger.proofs.claims import (
 )
 from twinledger.proofs.clauses import Clause
 from twinledger.proofs.series.result import ProvenSeries, makers_word
-from twinledger.proofs.wording.case import case_limits, case_statements
-from twinledger.proofs.wording.clauses import clause_phrase
-from twinledger.proofs.wording.custody import custody_sentence
-from twinledger.proofs.wording.disclosure import disclosure
+from twinledger.proofs.wording.catalogue import say, sentences
+from twinledger.proofs.wording.shapes import of_case
 from twinledger.proofs.wording.summaries import models_in
 from twinledger.twins.custody import ENTRIES, CustodyEntry
 from twinledger.twins.effects import Applied
@@ -102,7 +99,7 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
         }
         if custody:
             facts["custody"] = [
-                to_json(each) | {"text": custody_sentence(claim.id, each)} for each in custody
+                to_json(each) | {"text": say("custody", claim.id, each)} for each in custody
             ]
         if clauses := dict(_clauses(happenings)):
             facts["clauses"] = clauses
@@ -110,12 +107,18 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
             facts["private_series"] = [each.to_json() for each in private]
             facts["complete"] = all(each.is_complete for each in private)
             facts["makers_word"] = makers_word(private)
-        facts["discloses"] = list(disclosure(claim, facts, [it.applied for it in happenings]))
+        facts["discloses"] = _disclosure(claim, facts, [it.applied for it in happenings])
     headers = (*state_headers, *block_headers, *[each.header for each in private])
     newest = max(headers, key=lambda each: each.height)
-    of_private = [text for each in private for text in series_limits(each)]
-    limits = tuple(dict.fromkeys((*case_limits(facts), *of_private, TRUTH_NOT_PROVEN)))
-    return CheckedClaim(newest, tuple(case_statements(facts)), limits, facts)
+    return checked_claim("case", newest, facts, **of_case(facts))
+
+
+def _disclosure(claim: CaseClaim, facts: Facts, operations: list[Applied]) -> list[str]:
+    keys: dict[str, set[str]] = {}
+    for twin in (twin for state in claim.states for twin in state.twins):
+        keys.setdefault(twin.id, set()).update(it.leaf.key.decode() for it in twin.leaves)
+    receipts = [Receipt.decode(it.receipt) for block in claim.blocks for it in block.receipts]
+    return sentences("case_disclosure", of_case(facts), keys, operations, receipts)
 
 
 def _private_series(claim: CaseClaim, head: Checkpoint) -> list[ProvenSeries]:
@@ -188,7 +191,7 @@ def _clauses(happenings: Sequence[Happening]) -> Iterator[tuple[str, str]]:
         added = each.operation.add_rule
         version = f"{each.authors[0].partition('/')[0]}/{added.definition.name}@{added.version}"
         if added.definition.HasField("when") and version in raisers:
-            yield version, clause_phrase(Clause(read_definition(added.definition)))
+            yield version, say("clause", Clause(read_definition(added.definition)))
 
 
 def _label(labels: Labels) -> str:

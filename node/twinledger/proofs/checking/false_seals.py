@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.result import CheckedClaim, checked_claim
 from twinledger.proofs.checking.series import Records
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import DayProof, FalseSealClaim
@@ -29,11 +27,6 @@ from twinledger.twins.private.keys import (
     PART_MASK,
     slot_of,
     split_key,
-)
-
-_LIMITS: Final = (
-    "That it was done on purpose, or that no later seal has put it right.",
-    "Anything about the seal's other series and hours.",
 )
 
 
@@ -124,6 +117,5 @@ def check_false_seal(claim: FalseSealClaim, head: Checkpoint) -> CheckedClaim:
         "sent": comparison.hours[1]._asdict(),
         "disclosed": sum(each.samples + each.notes for each in comparison.hours),
     }
-    name = f"{comparison.scope.collection}/{claim.day}"
-    statement = f"Seal {seal.number} of {name} has the root {seal.root.hex()}."
-    return CheckedClaim(records.header, (statement,), _LIMITS, facts)
+    about = {"number": seal.number, "collection": comparison.scope.collection, "day": claim.day}
+    return checked_claim("false_seal", records.header, facts, root=seal.root, **about)

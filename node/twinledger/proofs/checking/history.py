@@ -16,18 +16,14 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.checking.rendering import time_text
-from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.result import CheckedClaim, checked_claim
 from twinledger.proofs.checking.transactions import check_effects
 from twinledger.proofs.checking.trust import errors_as
-from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, introduction, twin_facts, whole_twin
+from twinledger.proofs.checking.twins import twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
-from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.effects import EffectRecord
 from twinledger.twins.history import next_head
 from twinledger.twins.records import TwinRecord
-
-_PRUNED = "What the changes that are left out were, or who made them: only their number and times."
 
 
 def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
@@ -39,21 +35,9 @@ def check_history(claim: HistoryClaim, head: Checkpoint) -> CheckedClaim:
         effects = check_effects(claim.effects, [each.transaction for each in claim.updates])
         updates = _update_facts(claim, authors, effects)
     pruned = sum(update["pruned"] for update in updates)
-    statements = [
-        *introduction(header, twin),
-        f"Its history is complete: {plural(twin.version, 'update')}, no more, no fewer.",
-        f"The first was at {time_text(claim.updates[0].time.us)}.",
-        f"The last was at {time_text(claim.updates[-1].time.us)}.",
-    ]
-    if pruned:
-        statements.append(f"The content of {plural(pruned, 'update')} is PRUNED.")
-    facts = {"twin": {**twin_facts(twin), **content}, "updates": updates}
-    return CheckedClaim(
-        header,
-        tuple(statements),
-        (TRUTH_NOT_PROVEN, _PRUNED) if pruned else (TRUTH_NOT_PROVEN,),
-        facts,
-    )
+    facts: dict[str, Any] = {"twin": {**twin_facts(twin), **content}, "updates": updates}
+    times = [each["origin"] for each in updates]
+    return checked_claim("history", header, facts, twin=facts["twin"], updates=times, pruned=pruned)
 
 
 def _check_complete(claim: HistoryClaim, twin: TwinRecord) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from hashlib import sha256
-from typing import Any, Final
+from typing import Any
 
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.content.header import Header, open_header
@@ -16,14 +16,11 @@ from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.json_form import value_to_json
-from twinledger.proofs.checking.result import CheckedClaim, Proven
+from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.claims import Claim, PropertyClaim
+from twinledger.proofs.wording.catalogue import say
 from twinledger.twins import state_kinds
 from twinledger.twins.content.records import Content
-
-_UNCHECKED: Final = "That a private value fits the twin's model: the ledger never saw it."
-_NO_FILE: Final = "That any file you were given is this one: check it with --file."
-_KEPT: Final = "That any company still has it, or that whoever passed this on was allowed to."
 
 
 def content_of(claim: Claim) -> Content | None:
@@ -37,23 +34,17 @@ def content_of(claim: Claim) -> Content | None:
     return content
 
 
-def with_opening(checked: CheckedClaim, claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
-    """Checks the opening of a claim whose leaf was checked, and adds it to the result.
+def checked_opening(claim: PropertyClaim, head: Checkpoint) -> dict[str, Any]:
+    """Checks the opening of a claim whose leaf was checked, and returns its facts.
 
     Raises:
         LedgerError: PROOF_PROPERTY.
     """
     try:
-        facts = _opened(claim, bytes.fromhex(head.origin.split("/")[1]))
+        return _opened(claim, bytes.fromhex(head.origin.split("/")[1]))
     except LedgerError:
         detail = "the private value or file in it is not one that the ledger vouches for"
         raise LedgerError(Code.PROOF_PROPERTY, detail) from None
-    return CheckedClaim(
-        checked.header,
-        (*checked.statements, "The opening in this file matches its commitment."),
-        (*checked.not_proven, _UNCHECKED if "value" in facts else _NO_FILE, _KEPT),
-        {**checked.facts, "opening": facts},
-    )
 
 
 def _opened(claim: PropertyClaim, chain_id: bytes) -> dict[str, Any]:
@@ -90,5 +81,5 @@ def with_file(proven: Proven, name: str, pieces: Iterable[bytes]) -> Proven:
     except LedgerError:
         raise LedgerError(Code.FILE_DIFFERS) from None
     facts = {**checked.facts, "checked_file": {"name": name, "sha256": digest.hexdigest()}}
-    limits = tuple(each for each in checked.not_proven if each != _NO_FILE)
+    limits = tuple(each for each in checked.not_proven if each != say("unchecked_file"))
     return replace(proven, claim=replace(checked, facts=facts, not_proven=limits))

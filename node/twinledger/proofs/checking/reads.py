@@ -19,15 +19,14 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.receipt import Receipt, receipts_match
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
-from twinledger.ledger.untrusted import exact_ascii, quoted
+from twinledger.ledger.untrusted import exact_ascii
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import position_of
 from twinledger.proofs.checking import leaves
-from twinledger.proofs.checking.rendering import time_text
-from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.totals import LIMITS, totals_in
+from twinledger.proofs.checking.result import CheckedClaim, checked_claim
+from twinledger.proofs.checking.totals import totals_in
 from twinledger.proofs.checking.trust import check_included, errors_as
-from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, twin_facts
+from twinledger.proofs.checking.twins import twin_facts
 from twinledger.proofs.claims import (
     BlockClaim,
     BlockOutcomes,
@@ -38,7 +37,6 @@ from twinledger.proofs.claims import (
     TransactionsClaim,
     ValueProof,
 )
-from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models import read_model
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
@@ -55,8 +53,6 @@ else:
     state_kinds = deferred("twinledger.twins.state_kinds")
     summaries = deferred("twinledger.proofs.wording.summaries")
 
-_OTHER_TWINS = "That there are no other twins, or that these hold nothing else."
-_OTHER_TRANSACTIONS = "That there are no other transactions."
 _HASH_BYTES = 32
 
 
@@ -70,14 +66,8 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
         if not is_paired or not receipts_match(claim.receipts, header.receipts_root):
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other receipts")
         receipts = [Receipt.decode(raw) for raw in claim.receipts]
-    count = plural(len(receipts), "transaction")
-    statements = (f"{_block(header)} holds exactly {count}: they are all in this file.",)
-    return CheckedClaim(
-        header,
-        statements,
-        (TRUTH_NOT_PROVEN,),
-        {"transactions": [_outcome(each) for each in receipts]},
-    )
+    facts = {"transactions": [_outcome(each) for each in receipts]}
+    return checked_claim("block", header, facts, entries=receipts)
 
 
 def checked_values(claim: StateClaim, head: Checkpoint) -> BlockHeader:
@@ -95,25 +85,12 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
     header = checked_values(claim, head)
     with errors_as(Code.PROOF_STATE):
         totals = totals_in(claim)
-    statements = [
-        f"{_after(header)} the state had {'nothing' if each.value is None else 'this'}"
-        f" at exactly {quoted(each.key)}."
-        for each in claim.values
-    ]
     values = {
         exact_ascii(each.key): None if each.value is None else each.value.hex()
         for each in claim.values
     }
-    if totals is None:
-        return CheckedClaim(header, tuple(statements), (), {"values": values})
-    periods = plural(len(totals.periods), "period")
-    whole = f"{_after(header)} the state had these totals for {periods}, which leave no gap."
-    facts = {"values": values, "totals": totals.to_json()}
-    limits: tuple[str, ...] = (TRUTH_NOT_PROVEN, *LIMITS)
-    if totals.not_detailed:
-        samples = plural(totals.not_detailed, "corrected sample")
-        limits += (f"The old values of {samples}, who corrected them, when and why.",)
-    return CheckedClaim(header, (whole,), limits, facts)
+    facts = {"values": values} | ({"totals": totals.to_json()} if totals else {})
+    return checked_claim("state", header, facts, values=claim.values, totals=totals)
 
 
 def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:
@@ -122,12 +99,7 @@ def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:
     with errors_as(Code.PROOF_STATE):
         check_ascending([each.id.encode() for each in claim.twins])
     twins = [checked_part(header, each) for each in claim.twins]
-    statements = tuple(
-        f"{_after(header)} twin {twin['id']} was at version {twin['version']} and had, among"
-        f" others perhaps, what this file shows."
-        for twin in twins
-    )
-    return CheckedClaim(header, statements, (TRUTH_NOT_PROVEN, _OTHER_TWINS), {"twins": twins})
+    return checked_claim("parts", header, {"twins": twins}, twins=[{"twin": it} for it in twins])
 
 
 def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedClaim:
@@ -142,14 +114,9 @@ def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedCla
         for header, each in zip(headers, claim.blocks, strict=True)
         for outcome in _checked_outcomes(header, each)
     ]
-    statements = tuple(
-        f"{_block(header)} holds {plural(len(each.transactions), 'transaction')}"
-        f" that this file shows."
-        for header, each in zip(headers, claim.blocks, strict=True)
-    )
-    return CheckedClaim(
-        headers[-1], statements, (TRUTH_NOT_PROVEN, _OTHER_TRANSACTIONS), {"transactions": outcomes}
-    )
+    pairs = zip(headers, claim.blocks, strict=True)
+    blocks = [{"header": header, "outcomes": each.transactions} for header, each in pairs]
+    return checked_claim("transactions", headers[-1], {"transactions": outcomes}, blocks=blocks)
 
 
 def check_readable(claim: Claim) -> None:
@@ -230,11 +197,3 @@ def check_ascending(keys: Iterable[Any]) -> None:
 
 def _outcome(receipt: Receipt) -> dict[str, Any]:
     return {"transaction_id": receipt.transaction_id.hex(), "outcome": str(receipt.outcome)}
-
-
-def _block(header: BlockHeader) -> str:
-    return f"The block of height {header.height} ({time_text(header.time_us)})"
-
-
-def _after(header: BlockHeader) -> str:
-    return f"After the block of height {header.height}"

@@ -5,14 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from twinledger.consortium.recovery.file import RecoveryFile
-from twinledger.consortium.witnesses import Certificate, WitnessSet, member_of
+from twinledger.consortium.witnesses import Certificate, WitnessSet
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.header import BlockHeader
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.wording.phrases import moment, name, plural
+from twinledger.proofs.wording.catalogue import say, sentences
+from twinledger.proofs.wording.phrases import name
 
 if TYPE_CHECKING:
     from twinledger.proofs.series import result as series_result
@@ -42,6 +43,15 @@ class CheckedClaim:
     facts: dict[str, Any]
     series: series_result.ProvenSeries | None = None
     summary: tuple[str, ...] = ()
+
+
+def checked_claim(
+    kind: str, header: BlockHeader, facts: dict[str, Any], /, **shape: Any
+) -> CheckedClaim:
+    """Returns the result of a check, with the statements and limits that its templates give."""
+    shape["header"] = header
+    statements, limits = (sentences(f"{each}[{kind}]", shape) for each in ("statements", "limits"))
+    return CheckedClaim(header, tuple(statements), tuple(limits), facts)
 
 
 @frozen
@@ -103,17 +113,7 @@ class Proven:
         main, *others = self.claim.summary or summaries.summarize(
             self.disclosed, self.claim.header, self.claim.facts
         )
-        companies = plural(len(self.witness_set.seats), "company", "companies")
-        signed = f"{len(self.signers)} of the {companies} signed this ledger state."
-        if self.disclosed.kind == "case":
-            signed += " They vouch for the recording, not for what an entry's author says."
-        if self.recovery is not None:
-            others.insert(
-                0,
-                "The companies once restarted this ledger after losing too many servers; entries"
-                f" that had followed block {self.recovery.fork.height} until then may be lost.",
-            )
-        return (main, signed, *others)
+        return (main, *sentences("state_signed", self, self.kind), *others)
 
     @property
     def overview(self) -> tuple[str, ...]:
@@ -123,59 +123,27 @@ class Proven:
     @property
     def signatures(self) -> tuple[tuple[str, str], ...]:
         """Each member that could sign, with plain words on whether it did."""
-        words = {
-            member_of(witness): f"signed on {moment(seconds * 1_000_000)}"
-            for witness, seconds in self.signers
-        }
-        return tuple(
-            (name(seat.member), words.get(seat.member, "no signature in this file"))
-            for seat in self.witness_set.seats
-        )
+        members = (seat.member for seat in self.witness_set.seats)
+        return tuple((name(each), say("signature", self, each)) for each in members)
 
     @property
     def quorum_sentence(self) -> str:
         """A plain sentence on how many signatures are needed."""
-        sentence = f"The ledger's rules require {plural(self.quorum, 'signature')}."
-        if len(self.signers) < len(self.witness_set.seats):
-            sentence += " A missing one does not show that a company objected."
-        return sentence
+        return say("quorum", self)
 
     @property
     def sentences(self) -> tuple[str, ...]:
         """The proven statements, in technical sentences."""
-        return (*self.claim.statements, *self._epoch)
+        epoch = (
+            sentences("epoch", self.recovery, self.recovery.may_be_lost) if self.recovery else ()
+        )
+        return (*self.claim.statements, *epoch)
 
     @property
     def not_proven(self) -> tuple[str, ...]:
         """The limits of the proof, in plain sentences."""
-        who = "other companies" if "approval" in self.claim.facts else "the companies"
-        return (
-            *self.claim.not_proven,
-            f"That {who} approve of it: their servers sign automatically what is recorded.",
-            "That this is still the newest: values, and the list of companies, may have changed.",
-            "That the times are exact: they are in UTC, by the clocks of the companies' servers.",
-            f"Anything at all, if {self._conspiracy} or more of the companies signed falsely.",
-        )
-
-    @property
-    def _epoch(self) -> tuple[str, ...]:
-        """A sentence about the recovery and the heights that may be lost, if there was one."""
-        if self.recovery is None:
-            return ()
-        fork, lost, by = self.recovery.fork, self.recovery.may_be_lost, self.recovery.signed_by
-        sentence = (
-            f"epoch {self.recovery.epoch} goes on from height {fork.height}, signed by "
-            f"{', '.join(by)}, after a quorum was lost for good"
-        )
-        if lost:
-            sentence += f"; the former blocks at heights {lost[0]} to {lost[-1]} may be lost"
-        return (sentence,)
-
-    @property
-    def _conspiracy(self) -> int:
-        """The least number of lying witnesses that could certify two conflicting heads."""
-        # Seats, not witnesses: a member whose key is disqualified can sign with a new one.
-        return max(1, 2 * self.quorum - len(self.witness_set.seats))
+        general = sentences("general_limits", self, "approval" in self.claim.facts)
+        return (*self.claim.not_proven, *general)
 
     def as_json(self) -> dict[str, Any]:
         """Returns the result as a JSON object. With a gap, `proven` is false."""

@@ -17,16 +17,15 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs.checking.reads import check_ascending, check_value, checked_part
-from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.totals import LIMITS, ProvenTotals
+from twinledger.proofs.checking.result import CheckedClaim, checked_claim
+from twinledger.proofs.checking.totals import ProvenTotals
 from twinledger.proofs.checking.trust import check_included, errors_as
-from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import SeriesClaim, SeriesState
 from twinledger.proofs.series.excerpts import DayContent, require
 from twinledger.proofs.series.gaps import Gap, GapKind, merged
 from twinledger.proofs.series.result import ProvenSample, ProvenSeries
 from twinledger.proofs.series.scope import Scope, Span, day_scopes
-from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.shapes import of_series
 from twinledger.segments.leaves import Figures, Leaf
 from twinledger.segments.merging import corrected
 from twinledger.twins.private.bindings import PrivateSeries, private_leaf_key, twin_number_key
@@ -83,27 +82,8 @@ class Records:
 def check_series(claim: SeriesClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of a private series."""
     it = read_series(claim, head)
-    return CheckedClaim(it.header, _statements(it), series_limits(it), it.to_json(), it)
-
-
-def _statements(series: ProvenSeries) -> tuple[str, ...]:
-    """Returns what is proven, in a technical sentence."""
-    gaps = phrases.plural(len(series.gaps), "gap") if series.gaps else "no gap"
-    after = f"After the block of height {series.header.height}"
-    return (f"{after} the series had these seals and segments, whose excerpts leave {gaps}.",)
-
-
-def series_limits(series: ProvenSeries) -> tuple[str, ...]:
-    """Returns what a reader might wrongly take to be proven. A card shows only the first."""
-    conditional = {
-        "The figures of the whole period: this file has gaps.": series.gaps,
-        f"That {phrases.names(series.unproven_rights)} had the right to send unsealed data: that is"
-        " the word of the proof's maker.": series.unproven_rights,
-        "That a seal holds what was sent: that is the word of those who vouch.": series.seals,
-        "That unsealed values fit the twin's model: the ledger never saw them.": series.authors,
-        LIMITS[0]: series.seals or series.public,
-    }
-    return (*[text for text, holds in conditional.items() if holds], TRUTH_NOT_PROVEN, *LIMITS[1:])
+    facts = it.to_json()
+    return replace(checked_claim("series", it.header, facts, **of_series(facts)), series=it)
 
 
 def digests_of(series: ProvenSeries) -> ProvenTotals:

@@ -19,7 +19,9 @@ from twinledger.ledger.json_form import value_from_json, value_to_json
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import EventKind
 from twinledger.proofs.checking.ordering import compare_dates
-from twinledger.proofs.wording import entries as wording
+from twinledger.proofs.wording.catalogue import say, sentences
+from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.shapes import of_entry
 from twinledger.twins.effects import Applied
 from twinledger.v1 import operation_pb2, telemetry_pb2
 
@@ -75,7 +77,7 @@ def timeline_and_links(
     links = _links(subject, entries, states)
     entries.sort(key=itemgetter("time_us"))
     compare_dates(entries)
-    timeline = [{**each, "remarks": list(wording.remarks(each))} for each in entries]
+    timeline = [{**each, "remarks": sentences("remarks", of_entry(each))} for each in entries]
     return {"timeline": timeline, "links": links}
 
 
@@ -114,7 +116,7 @@ def _leaf_entries(states: Sequence[Facts], writes: set[_Write]) -> Iterator[Fact
             is_status = isinstance(value_from_json(leaf["value"]), str | bool)
             own = {"kind": "value", "name": leaf["path"], "is_status": is_status}
         if (twin_id, key, transaction_id, tuple(origin["authors"])) not in writes:
-            text = wording.leaf_text(twin_id, leaf)
+            text = say("leaf_entry", twin_id, leaf)
             yield {**own, "twin": twin_id, **_of_origin(origin), "text": text}
 
 
@@ -151,7 +153,7 @@ def _entries(happening: Happening) -> Iterator[Facts]:
     if hasattr(message, "observed_at_us") and message.HasField("observed_at_us"):
         time_us = message.observed_at_us
         message.ClearField("observed_at_us")  # the entry's date says it
-    who = wording.author_phrase(authors, effect)
+    who = say("author", authors, effect)
     entry = {
         "kind": _KINDS.get(event.kind, "change"),
         "twin": event.subject,
@@ -163,11 +165,11 @@ def _entries(happening: Happening) -> Iterator[Facts]:
     }
     batches = operation.record.batches
     if not 0 < sum(len(each.times_us) for each in batches) <= SAMPLES_LISTED_MAX:
-        yield {**entry, "text": wording.operation_text(who, operation)}
+        yield {**entry, "text": f"{who} {describe(operation, done=True)}"}
         return
     for batch in batches:
         for sample_us, content in _samples(batch):
-            text = wording.sample_text(who, event.subject, batch.series, content)
+            text = say("sample_entry", who, event.subject, batch.series, content)
             sample = {"name": batch.series, "time_us": sample_us, "value": value_to_json(content)}
             yield {**entry, **sample, "kind": "sample", "text": text}
 
@@ -199,7 +201,7 @@ def _correction(totals: Facts, record: Facts) -> Facts:
         "height": origin["height"],
         "block_time_us": origin["block_time_us"],
         "authors": origin["authors"],
-        "text": wording.correction_text(totals, record),
+        "text": say("correction_entry", totals["twin"], totals["series"], record),
     }
 
 

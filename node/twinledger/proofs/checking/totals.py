@@ -24,13 +24,6 @@ from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_h
 from twinledger.twins.series.range_totals import Totals, combined, of_periods
 from twinledger.twins.series.totals import TOTALS, TotalsKey, chain_samples, hour_text
 
-LIMITS: Final = (
-    "Who recorded the samples: anybody who may write the series can add some, with earlier dates.",
-    "That every reading was recorded, or that its date is right: its author chooses it.",
-    "The unit, or that all samples have the same one: the twin's model may have changed.",
-    "That no readings of the thing are recorded under another name.",
-    "That the range is closed: samples with these dates can still be recorded later.",
-)
 _HOURS_NAMED_MAX: Final = 10
 
 

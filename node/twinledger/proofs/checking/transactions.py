@@ -8,22 +8,15 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.json_form import operation_json
-from twinledger.ledger.receipt import Event, EventKind, Receipt, effect_id, firings
+from twinledger.ledger.receipt import Event, Receipt, effect_id
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.trees.history_proof import decode_path
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import check_leaf
-from twinledger.proofs.checking.rendering import time_text
-from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.result import CheckedClaim, checked_claim
 from twinledger.proofs.checking.trust import check_included, errors_as
-from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import OutcomeProof, TransactionClaim
 from twinledger.twins.effects import EffectRecord
-
-_REASON_NOT_PROVEN = "Why it was rejected: the companies sign the outcome, not the reason."
-_EFFECTS_NOT_PROVEN = "What the rules wrote: that is in the histories of the twins."
-_APPROVAL_NOT_PROVEN = "What was approved, and by whom else: that is in the proof of the approval."
-_TOTAL_NOT_PROVEN = "The total after an addition: this file shows only the amount that was added."
 
 
 def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim:
@@ -31,13 +24,6 @@ def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim
     header = check_included(head, claim.block)
     receipt, authors = check_outcome(header, claim)
     operations = operation_messages(signed_transactions.split(claim.transaction).body)
-    block = f"The block of height {header.height} ({time_text(header.time_us)})"
-    statements = (
-        f"{block} holds transaction {receipt.transaction_id.hex()}.",
-        f"Its authors are {', '.join(authors)}.",
-        f"It {'took effect' if receipt.committed else 'was rejected and never takes effect'}.",
-        *(f"{event}." for event in receipt.events),
-    )
     facts = {
         "transaction_id": receipt.transaction_id.hex(),
         "outcome": str(receipt.outcome),
@@ -45,16 +31,8 @@ def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim
         "operations": [operation_json(each) for each in operations],
         "events": [_event_facts(event) for event in receipt.events],
     }
-    not_proven = [TRUTH_NOT_PROVEN]
-    if not receipt.committed:
-        not_proven.append(_REASON_NOT_PROVEN)
-    elif any(c.HasField("increment") for each in operations for c in each.update_twin.changes):
-        not_proven.append(_TOTAL_NOT_PROVEN)
-    if any(event.kind is EventKind.APPROVAL_EXECUTED for event in receipt.events):
-        not_proven.append(_APPROVAL_NOT_PROVEN)
-    if any(firing.events for firing in firings(receipt.events)):
-        not_proven.append(_EFFECTS_NOT_PROVEN)
-    return CheckedClaim(header, statements, tuple(not_proven), facts)
+    signed = {"authors": authors, "body": {"operations": [*operations]}}
+    return checked_claim("transaction", header, facts, transaction=signed, receipt=receipt)
 
 
 def _event_facts(event: Event) -> dict[str, object]:

@@ -15,10 +15,8 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
-from twinledger.ledger.untrusted import quoted
 from twinledger.proofs.checking import leaves
-from twinledger.proofs.checking.rendering import time_text
-from twinledger.proofs.checking.result import CheckedClaim
+from twinledger.proofs.checking.result import CheckedClaim, checked_claim
 from twinledger.proofs.checking.trust import check_included, errors_as, read_consortium
 from twinledger.proofs.claims import (
     AbsentClaim,
@@ -28,6 +26,7 @@ from twinledger.proofs.claims import (
     TwinClaim,
     TwinProof,
 )
+from twinledger.proofs.wording.shapes import of_property, twin_leaves
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
@@ -35,15 +34,8 @@ from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_le
 
 if TYPE_CHECKING:
     from twinledger.proofs.checking import openings
-    from twinledger.proofs.wording import leaves as leaf_wording
 else:
     openings = deferred("twinledger.proofs.checking.openings")
-    leaf_wording = deferred("twinledger.proofs.wording.leaves")
-
-TRUTH_NOT_PROVEN = (
-    "That what was reported is true, or which person held a key: only whose key signed it."
-)
-OTHERS_HIDDEN = "Anything about the twin's other properties and relationships: they stay hidden."
 
 
 def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
@@ -52,31 +44,20 @@ def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
     if header.height != head.height:
         raise LedgerError(Code.PROOF_INCLUSION, "the block is not the newest that was signed")
     consortium = read_consortium(header, claim.consortium)
-    members = ", ".join(member.name for member in consortium.members)
-    statements = (
-        f"The ledger of {quoted(consortium.name)} reached height {header.height}.",
-        f"The block of that height is of {time_text(header.time_us)}.",
-        f"Its members after that block: {members}.",
-    )
     facts = {
         "consortium": consortium.name,
         "members": [member.name for member in consortium.members],
         "set_number": consortium.set_number,
         "epoch": consortium.epoch,
     }
-    return CheckedClaim(header, statements, (), facts)
+    return checked_claim("head", header, facts, consortium=consortium)
 
 
 def check_twin(claim: TwinClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of a whole twin."""
     header, twin, content = whole_twin(claim.id, claim.twin, claim.leaves, head)
-    statements = (
-        *introduction(header, twin),
-        f"It had exactly {leaf_wording.count_leaves(content)}: they are all in this file.",
-    )
-    return CheckedClaim(
-        header, statements, (TRUTH_NOT_PROVEN,), {"twin": {**twin_facts(twin), **content}}
-    )
+    whole = {**twin_facts(twin), **content}
+    return checked_claim("twin", header, {"twin": whole}, **twin_leaves(whole))
 
 
 def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
@@ -91,17 +72,11 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
             raise LedgerError(Code.PROOF_PROPERTY, "it proves another entry")
         else:
             verify_leaf(twin.property_root, leaves.twin_leaf(claim.leaf), proof)
-    key, leaf = (
-        claim.key.decode("ascii"),
-        None if claim.leaf is None else leaves.leaf_json(claim.leaf),
-    )
-    had = "had nothing" if leaf is None else "had this"
-    statements = (*introduction(header, twin), f"At exactly {quoted(key)} it {had}.")
-    facts = {"twin": twin_facts(twin), "key": key}
-    checked = CheckedClaim(
-        header, statements, (TRUTH_NOT_PROVEN, OTHERS_HIDDEN), {**facts, "leaf": leaf}
-    )
-    return openings.with_opening(checked, claim, head) if claim.opening else checked
+    leaf = None if claim.leaf is None else leaves.leaf_json(claim.leaf)
+    facts = {"twin": twin_facts(twin), "key": claim.key.decode("ascii"), "leaf": leaf}
+    if claim.opening:
+        facts["opening"] = openings.checked_opening(claim, head)
+    return checked_claim("property", header, facts, **of_property(facts))
 
 
 def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:
@@ -110,9 +85,7 @@ def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:
     with errors_as(Code.PROOF_STATE):
         key = twin_key(names.twin_id(claim.id))
         verify_absence(header.state_root, key, StateProof.decode(claim.proof))
-    statements = (f"{_after(header)} there was no twin {claim.id}.",)
-    later = "That no such twin was created later, or that the thing has no twin of another name."
-    return CheckedClaim(header, statements, (later,), {"twin_id": claim.id})
+    return checked_claim("absent", header, {"twin_id": claim.id}, id=claim.id)
 
 
 def check_silence(claim: SilenceClaim, head: Checkpoint) -> CheckedClaim:
@@ -123,13 +96,9 @@ def check_silence(claim: SilenceClaim, head: Checkpoint) -> CheckedClaim:
         raise LedgerError(Code.PROOF_SILENCE, "the first block is not before the last")
     if (first.version, first.history_head) != (last.version, last.history_head):
         raise LedgerError(Code.PROOF_SILENCE, "its version or history changed")
-    statements = (
-        f"{_after(first_header)} twin {claim.id} was at version {last.version}.",
-        f"{_after(header)} it still was: in between it had no update at all.",
-    )
-    facts = {"twin": twin_facts(last), "from_height": first_header.height}
-    unsent = "That nothing happened to the thing itself, or that nobody tried to report."
-    return CheckedClaim(header, statements, (unsent,), {**facts, "to_height": header.height})
+    twin = twin_facts(last)
+    facts = {"twin": twin, "from_height": first_header.height, "to_height": header.height}
+    return checked_claim("silence", header, facts, twin=twin, first_header=first_header)
 
 
 def checked_twin(
@@ -188,14 +157,6 @@ def whole_twin(
     return header, twin, {**content, "height": header.height, "partial": False, **by_path}
 
 
-def introduction(header: BlockHeader, twin: TwinRecord) -> tuple[str, ...]:
-    """Returns the sentence that introduces a twin."""
-    model = f", model {quoted(twin.model)}" if twin.model else ""
-    life = ", retired" if twin.retired else ""
-    kind = f"owned by {twin.owner}{model}{life}"
-    return (f"{_after(header)} twin {twin.twin_id} was at version {twin.version}, {kind}.",)
-
-
 def twin_facts(twin: TwinRecord) -> dict[str, Any]:
     """Returns a twin's record as JSON."""
     return {
@@ -207,7 +168,3 @@ def twin_facts(twin: TwinRecord) -> dict[str, Any]:
         "successor": twin.successor_id,
         "history_head": twin.history_head.hex(),
     }
-
-
-def _after(header: BlockHeader) -> str:
-    return f"After the block of height {header.height} ({time_text(header.time_us)})"

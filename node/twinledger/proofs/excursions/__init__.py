@@ -3,6 +3,6 @@
 The verifier computes the answer, so the file must prove its inputs complete. Read in this order:
 ``result`` (what is proven), ``checking`` (the claim as a whole), ``records`` (its states and
 receipts), ``readings``, ``legs`` (who had the twin), ``episodes`` (the computation, with
-``../clauses``), and then the words: ``answer`` and ``sentences``. The TypeScript verifier does the
+``../clauses``), and then ``sentences``, which prepares the words. The TypeScript verifier does the
 same, and tests compare every sentence of the two.
 """

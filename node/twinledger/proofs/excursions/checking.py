@@ -16,20 +16,19 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import is_rule_version
-from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.series import series_limits
+from twinledger.proofs.checking.result import CheckedClaim, checked_claim
 from twinledger.proofs.checking.trust import errors_as
-from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import ExcursionClaim
 from twinledger.proofs.clauses import SERIES, Clause, Judge, is_scalar
-from twinledger.proofs.excursions import sentences
 from twinledger.proofs.excursions.episodes import Episode, scan
 from twinledger.proofs.excursions.legs import check_legs
 from twinledger.proofs.excursions.readings import Readings, check_readings
 from twinledger.proofs.excursions.records import Records, State
 from twinledger.proofs.excursions.result import Excursion, Figures, Since, Terms
+from twinledger.proofs.excursions.sentences import shape_of
 from twinledger.proofs.series.excerpts import require
 from twinledger.proofs.series.gaps import GapKind
+from twinledger.proofs.wording.catalogue import sentences
 from twinledger.twins.records import Origin
 from twinledger.twins.rules.binding import Followed, followed_key
 from twinledger.twins.rules.deciding import entry_at, leaf_keys
@@ -52,14 +51,12 @@ _WORDS_ONLY: Final = (GapKind.REFUSED, GapKind.DISPUTED)
 def check_excursion(claim: ExcursionClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of an excursion."""
     it = read_excursion(claim, head)
-    series = it.readings.private
-    private = series_limits(replace(series, gaps=(*it.readings.gaps,))) if series else ()
-    later = head.height - it.records.last.header.height
-    limits = dict.fromkeys((*sentences.limits(it, later), *private, TRUTH_NOT_PROVEN))
-    summary = tuple(sentences.summary(it))
-    facts = it.to_json() | {"answer": summary[0], "discloses": [*sentences.disclosure(it)]}
-    statements = (*sentences.statements(it), *(f"Disclosed: {each}" for each in facts["discloses"]))
-    return CheckedClaim(it.records.last.header, statements, tuple(limits), facts, summary=summary)
+    header = it.records.last.header
+    shape = shape_of(it, later_blocks=head.height - header.height)
+    summary = tuple(sentences("summary[excursion]", shape))
+    discloses = sentences("excursion_disclosure", shape)
+    facts = it.to_json() | {"answer": summary[0], "discloses": discloses}
+    return replace(checked_claim("excursion", header, facts, **shape), summary=summary)
 
 
 def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:

@@ -11,7 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.proofs.wording.phrases import moment, name
+from twinledger.proofs.wording.catalogue import say
 
 if TYPE_CHECKING:
     from twinledger.segments.leaves import Omission
@@ -38,18 +38,6 @@ class GapKind(StrEnum):
 
 DOUBTS: Final = (GapKind.MISSING, GapKind.REFUSED, GapKind.DISPUTED, GapKind.UNCONFIRMED)
 """The kinds that come from a fault, and not from the terms of a series."""
-_OPEN_END_US: Final = 253_370_764_800_000_000
-"""The beginning of the year 9999. A period without an end stops somewhere in that year."""
-_SENTENCES: Final = {
-    GapKind.PRIVATE: "Any samples {when} that are for other readers are left out",
-    GapKind.ERASED: "Samples {when} were erased, if there were any",
-    GapKind.EXPIRED: "Any samples {when} have expired",
-    GapKind.MISSING: "Data{sent} is missing, and may hold samples or corrections {when}",
-    GapKind.REFUSED: "Data{sent} was refused ({code}), and may hold samples or corrections {when}",
-    GapKind.DISPUTED: "The seal of the samples {when} is DISPUTED by {author}",
-    GapKind.PUBLIC: "Any samples {when} that were recorded in public are not listed",
-    GapKind.UNCONFIRMED: "The samples {when} rest on a seal for which only other members vouch",
-}
 NEEDS_EXTRA: Final = (
     "this mirror keeps no private samples until its operator installs the extra `mirror`"
 )
@@ -84,16 +72,9 @@ class Gap:
     @property
     def sentence(self) -> str:
         """The gap in plain words."""
-        text = _SENTENCES[self.kind]
         if self.kind is GapKind.MISSING and self.code == Code.MISSING_EXTRA.value:
-            text = "Any samples {when} are left out: " + NEEDS_EXTRA
-        text = text.format(
-            when=_dated(self.from_us, self.to_us),
-            sent=f" that {name(self.author)} sent" if self.author else "",
-            author=name(self.author),
-            code=name(self.code),
-        )
-        return text + ("; only the proof's maker says so." if self.is_makers_word else ".")
+            return f"Any samples {say('gap_dates', self)} are left out: {NEEDS_EXTRA}."
+        return say("gap", self)
 
     def __str__(self) -> str:
         return self.sentence
@@ -125,13 +106,6 @@ def only_by_period(twin_id: str, series: str) -> LedgerError:
     """Returns the refusal to prove a series' public part, which would pass for all of it."""
     detail = f"{series} of {twin_id} is proven only for a period of whole hours, by a reader"
     return LedgerError(Code.SERIES_IS_PRIVATE, detail)
-
-
-def _dated(from_us: int, to_us: int) -> str:
-    if to_us >= _OPEN_END_US:
-        return f"dated from {moment(from_us)} on" if from_us > 0 else "of any date"
-    start = f"from {moment(from_us)} until " if from_us > 0 else ""
-    return f"dated {start}before {moment(to_us)}"
 
 
 def _cause(gap: Gap) -> tuple[str, str, str, bool]:

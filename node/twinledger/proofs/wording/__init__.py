@@ -3,9 +3,9 @@
 A sentence says only what the bundle proves. Names and values are chosen by whoever signs a
 transaction, so they enter a sentence only through ``phrases``.
 
-Read in this order: ``phrases`` (names, values and dates), ``operations`` (the words for each kind
-of operation), ``leaves`` (those for each kind of a twin's leaves), ``summaries`` (the sentences for
-each kind of claim), ``overviews`` (those in half a page), ``proposals`` (what a proposed change
-means). A case has ``case``, ``entries`` (its timeline), ``links`` and ``disclosure``. ``units`` has
-the symbols of units, and ``series`` the sentences on private series.
+The sentences are in the folder ``sentences``, which the TypeScript verifier uses too: see
+docs/architecture/sentences.md. Then read ``templates`` (which parses them), ``catalogue`` (which
+fills them in), ``functions`` and ``phrases`` (what they can call), and ``shapes`` (their data).
+``summaries``, ``entries`` and ``overviews`` choose what is said of a claim. ``operations``,
+``proposals``, ``clauses`` and ``units`` also serve the rest of the program.
 """

@@ -6,7 +6,7 @@ from typing import Final
 
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.proofs.clauses import Clause
-from twinledger.proofs.wording.phrases import name, names, plural, value
+from twinledger.proofs.wording.phrases import name, plural, value
 from twinledger.twins.rules.expressions import Node
 
 _INFIX: Final = ("&&", "||", "==", "!=", "<", "<=", ">", ">=", "in", "+", "-", "*", "/", "%")
@@ -21,14 +21,12 @@ def minutes(span_us: int) -> str:
     return f"{whole:,}.{tenths} minutes" if tenths else plural(whole, "minute")
 
 
-def clause_phrase(clause: Clause) -> str:
-    """Returns `raises warm when telemetry.temperature > 8 for 30 minutes`."""
+def condition(clause: Clause) -> str:
+    """Returns `telemetry.temperature > 8`."""
     parts = [f"silent({path_text(each)})" for each in clause.silent]
     if not parts or clause.node.name != "literal" or clause.node.content is not True:
         parts.append(_text(clause.node, "&&" if parts else ""))
-    duration = f" for {minutes(clause.duration_us)}" if clause.duration_us else ""
-    condition = " && ".join(parts) + duration + " in total" * clause.in_total
-    return f"raises {names(dict.fromkeys(clause.alarms)) or 'no alarm'} when {condition}"
+    return " && ".join(parts)
 
 
 def path_text(path: str) -> str:

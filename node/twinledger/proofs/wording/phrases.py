@@ -8,19 +8,24 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Final
+from math import floor
+from typing import TYPE_CHECKING, Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.escapes import relationship_name, with_own_names
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import legible_quote
+
+if TYPE_CHECKING:
+    from twinledger.proofs.wording import catalogue
+else:
+    catalogue = deferred("twinledger.proofs.wording.catalogue")
 
 _REASON_MAX: Final = 1_000
 TEXT_CHARACTERS_MAX: Final = 80
 """Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence."""
 _ITEMS_MAX: Final = 8
-_SENTENCES_MAX: Final = 6
-_SENTENCE_MAX: Final = 600
 _NAME: Final = re.compile(r"[A-Za-z0-9._:/-]{1,1100}")
 _BOTH: Final = re.compile(r'("[^"]*") \[([A-Za-z0-9._:/-]+)\]')
 # Not strftime, whose names depend on the locale.
@@ -28,8 +33,8 @@ _MONTHS: Final = (
     *("January", "February", "March", "April", "May", "June"),
     *("July", "August", "September", "October", "November", "December"),
 )
-ONLY_PUBLIC: Final = "apart from any private samples"
-"""Goes with all public figures: no proof of them shows whether their series has turned private."""
+_MEAN_SCALES: Final = ((1, 1e12, 100), (0.01, 1, 10_000))
+"""A mean from one size to another is rounded to such fractions."""
 
 
 def name(text: str) -> str:
@@ -78,13 +83,6 @@ def some(phrases: Sequence[str], most: int = 5) -> str:
     return listing([*phrases[:most], f"{rest:,} more"] if rest > 0 else phrases)
 
 
-def first_of(sentences: Sequence[str], one: str, many: str = "") -> list[str]:
-    """Returns the first sentences that are not too long, and one that counts the rest."""
-    listed = [each for each in sentences if len(each) <= _SENTENCE_MAX][:_SENTENCES_MAX]
-    rest = plural(len(sentences) - len(listed), f"more {one}", many and f"more {many}")
-    return listed + [f"The details have {rest}."] * (len(listed) < len(sentences))
-
-
 def noun(count: int, one: str, many: str = "") -> str:
     """Returns the singular or the plural, which by default ends in an added s."""
     return one if count == 1 else many or f"{one}s"
@@ -128,7 +126,7 @@ def _are_counted(items: list[CanonicalValue]) -> bool:
 
 def for_reason(reason: str) -> str:
     """Returns `giving the reason "..."`."""
-    return f"giving the reason {whole_text(reason)}"
+    return catalogue.say("for_reason", reason)
 
 
 def whole_text(text: str) -> str:
@@ -139,6 +137,14 @@ def whole_text(text: str) -> str:
 def rounded(number: float) -> str:
     """Returns a sum or a mean without the last digits, which are only its rounding errors."""
     return repr(number if number.is_integer() else float(f"{number:.15g}"))
+
+
+def roughly(mean: float) -> str:
+    """Returns a mean in few digits."""
+    for least, limit, scale in _MEAN_SCALES:
+        if least <= abs(mean) < limit:
+            return rounded(floor(mean * scale + 0.5) / scale)
+    return rounded(mean)
 
 
 def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> str:

@@ -1,303 +1,138 @@
-"""The plain sentences for each kind of claim, after the claim was checked.
-
-The first sentence stands alone: whoever reads no further must not be misled.
-"""
+"""The plain sentences for each kind of claim, after the claim was checked."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, Final, TypeAlias
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from typing import Any, Final
 
-from twinledger.ledger.canonical import decode
-from twinledger.ledger.errors import invariant
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import Event, EventKind, Receipt, firings
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
-from twinledger.proofs.wording.approvals import approval_in, approval_sentences, execution_sentences
-from twinledger.proofs.wording.case import case_summary
-from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves, words_at
-from twinledger.proofs.wording.operations import describe
-from twinledger.proofs.wording.phrases import (
-    ONLY_PUBLIC,
-    day,
-    listing,
-    moment,
-    name,
-    names,
-    plural,
-    value,
-)
-from twinledger.proofs.wording.series import false_seal_sentences, series_sentences
-from twinledger.proofs.wording.totals import totals_sentences
+from twinledger.proofs.wording import shapes
+from twinledger.proofs.wording.catalogue import sentences
+from twinledger.proofs.wording.entries import weighty
+from twinledger.proofs.wording.functions import Shape
+from twinledger.proofs.wording.shapes import Facts, twin_leaves
 from twinledger.twins import state_kinds
+from twinledger.twins.approvals import APPROVALS, ApprovalRecord
 from twinledger.twins.effects import EffectRecord
 from twinledger.twins.models import ModelRecord, read_model
 from twinledger.twins.models.describing import own_parts
 from twinledger.twins.models.records import MODELS
-from twinledger.v1 import operation_pb2
-
-Facts: TypeAlias = dict[str, Any]
-
-_RESULTS: Final = {
-    EventKind.PROPOSED: "That opened the vote on proposal {}, and did not yet decide it.",
-    EventKind.VOTED: "That did not yet decide proposal {}.",
-    EventKind.PROPOSAL_PASSED: "With that, proposal {} passed.",
-    EventKind.PROPOSAL_REJECTED: "With that, proposal {} failed.",
-    EventKind.WITNESS_DISQUALIFIED: "With that, the key of {} was disqualified.",
-    EventKind.APPROVAL_ASKED: "That opened approval {}, and did not yet change anything.",
-    EventKind.DECLINED: "That did not yet end approval {}.",
-    EventKind.APPROVAL_DECLINED: "With that, approval {} ended unexecuted.",
-    EventKind.APPROVAL_WITHDRAWN: "With that, approval {} was withdrawn by its asker's side.",
-}
-"""The sentence that a receipt's event adds to the words of its operation."""
 
 
-def summarize(claim: claims.Claim, header: BlockHeader, facts: Facts) -> tuple[str, ...]:
+def summarize(claim: claims.Claim, header: BlockHeader, facts: Facts) -> list[str]:
     """Returns at least one sentence about a claim, given the header and facts of its check."""
-    return tuple(_SUMMARIES[claim.kind](claim, header, facts))
+    if "trace" in facts:
+        return sentences("summary[trace]", {"header": header, **_parts(claim, facts)})
+    if isinstance(claim, claims.StateClaim) and (own := _records(claim, header, facts)):
+        return own
+    if claim.kind == "excursion":
+        return [facts["answer"]]
+    return sentences(f"summary[{claim.kind}]", {"header": header, **shape_of(claim, facts)})
 
 
-def _when(header: BlockHeader) -> str:
-    # Many blocks can share a second, so only the height says which state is meant.
-    return f"{moment(header.time_us)} (block {header.height})"
+def shape_of(claim: claims.Claim, facts: Facts) -> Shape:
+    """Returns what the templates read of a claim, apart from its header."""
+    return _SHAPES[claim.kind](claim, facts)
 
 
 # Transactions.
 
 
-def _transaction(claim: claims.TransactionClaim, header: BlockHeader, _: Facts) -> Iterator[str]:
-    return _outcome(header, claim.transaction, claim.receipt)
+def outcome(raw: bytes, raw_receipt: bytes, effects: Iterable[bytes] = ()) -> Shape:
+    """Returns the shape of an entry of a block."""
+    receipt = Receipt.decode(raw_receipt)
+    return {
+        "transaction": _transaction(signed_transactions.split(raw)) if receipt.consumed else None,
+        "receipt": receipt,
+        "effects": [*map(_effect, effects or receipt.effects)],
+    }
 
 
-def _outcome(
-    header: BlockHeader, raw: bytes, raw_receipt: bytes, effects: Sequence[bytes] = ()
-) -> Iterator[str]:
-    receipt, date = Receipt.decode(raw_receipt), day(header.time_us)
-    if not receipt.consumed:
-        # Its signatures may be forged, so nobody may be named as its author.
-        yield "One entry did not count in this block: neither its author nor its content is proven."
-        return
-    signed = signed_transactions.split(raw)
-    authors, operations = (
-        names(signed_transactions.authors(signed)),
-        operation_messages(signed.body),
-    )
-    if not receipt.committed:
-        yield f"On {date} the ledger REJECTED a request by {authors}. It changed nothing."
-        for each in operations:
-            yield f"Rejected, not done: the request to {describe(each, done=False)}."
-        return
-    changes = [
-        f"{authors} {describe(operation, done=True)}.{_result(event)}"
-        for operation, event in zip(operations, receipt.events, strict=False)
+def _transaction(signed: Any) -> Shape:
+    body = {"operations": [*operation_messages(signed.body)]}
+    return {"authors": signed_transactions.authors(signed), "body": body}
+
+
+def _effect(raw: bytes) -> Shape:
+    it = EffectRecord.decode(raw)
+    fields = {name: getattr(it, name) for name in ("id", "cause_id", "authors", "approval")}
+    return fields | {"operation": it.operation()}
+
+
+def _transactions(claim: claims.TransactionsClaim, _: Facts) -> Shape:
+    blocks = [
+        {
+            "header": BlockHeader.decode(block.block.header),
+            "outcomes": [
+                outcome(it.transaction, it.receipt, it.effects) for it in block.transactions
+            ],
+        }
+        for block in claim.blocks
     ]
-    if len(changes) == 1:
-        yield f"On {date} {changes[0]}"
-    else:
-        count = len(changes)
-        yield f"On {date} {authors} made {count} changes in one transaction; all took effect."
-        yield from (f"Change {number}: {each}" for number, each in enumerate(changes, start=1))
-    disclosed = _by_id(effects or receipt.effects)
-    yield from execution_sentences(receipt.events, disclosed)
-    yield from _firings(receipt.events, disclosed)
-
-
-def _by_id(effects: Iterable[bytes]) -> dict[bytes, EffectRecord]:
-    return {effect.id: effect for effect in map(EffectRecord.decode, effects)}
-
-
-def _firings(events: Sequence[Event], disclosed: dict[bytes, EffectRecord]) -> Iterator[str]:
-    for firing in firings(events):
-        rule, twin = f"the rule {name(firing.rule)}", name(firing.twin_id)
-        if firing.related_id:
-            twin += f" for the related twin {name(firing.related_id)}"
-        if firing.failed:
-            yield f"After that {rule} FAILED on {twin} and changed nothing; the transaction stands."
-            continue
-        yield f"After that {rule} fired on {twin}."
-        for event in firing.events:
-            if effect := disclosed.get(event.effect):
-                yield f"That rule {describe(effect.operation(), done=True)}."
-            else:
-                yield (
-                    f"That rule made version {event.version} of {name(event.subject)};"
-                    " its content is not in this file."
-                )
-
-
-def _result(event: Event) -> str:
-    return " " + _RESULTS[event.kind].format(name(event.subject)) if event.kind in _RESULTS else ""
-
-
-def _block(claim: claims.BlockClaim, header: BlockHeader, _: Facts) -> Iterator[str]:
-    count = plural(len(claim.transactions), "entry", "entries")
-    yield f"On {_when(header)} the ledger recorded a block of exactly {count}."
-    for raw, receipt in zip(claim.transactions, claim.receipts, strict=False):
-        yield from _outcome(header, raw, receipt)
-
-
-def _transactions(claim: claims.TransactionsClaim, last: BlockHeader, _: Facts) -> Iterator[str]:
-    count = sum(len(each.transactions) for each in claim.blocks)
-    if not count:
-        yield f"On {_when(last)} the ledger recorded a block. This file does not show its content."
-        return
-    yield (
-        f"Up to {_when(last)} the ledger recorded {plural(count, 'transaction')}"
-        " that this file shows, and perhaps others."
-    )
-    for block in claim.blocks:
-        header = BlockHeader.decode(block.block.header)
-        for each in block.transactions:
-            yield from _outcome(header, each.transaction, each.receipt, each.effects)
+    return {"blocks": blocks}
 
 
 # Twins.
 
 
-def _twin(_: claims.TwinClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
-    if "trace" in facts:
-        yield from _trace(header, facts)
-        return
-    twin = facts["twin"]
-    yield f"On {_when(header)} {_whole(twin)}."
-    yield from _leaves(twin)
+def _property(_: claims.PropertyClaim, facts: Facts) -> Shape:
+    kind = state_kinds.twin_leaf_kind(facts["key"].encode(), Code.PROOF_PROPERTY)
+    leaf = facts["leaf"] and {**facts["leaf"], "kind": kind.name}
+    return shapes.of_property(facts) | {"leaf": leaf}
 
 
-def _trace(header: BlockHeader, facts: Facts) -> Iterator[str]:
-    start, *reached = facts["twins"]
-    yield (
-        f"On {_when(header)} the ledger's relationships led from {name(start['id'])} to exactly"
-        f" {plural(len(reached), 'other twin')}, directly or through others."
-        " None is left out."
-    )
-    proven = {twin["id"] for twin in facts["twins"]}
-    for twin in facts["twins"]:
-        if twin["successor"] and twin["successor"] not in proven:
-            yield (
-                f"But {name(twin['id'])} was retired and replaced by {name(twin['successor'])},"
-                " which is not in this file. Ask for a trace of that twin too."
-            )
-    by_model: dict[str, list[str]] = {}
-    for twin in reached:
-        by_model.setdefault(twin["model"], []).append(twin["id"])
-    for model, ids in by_model.items():
-        kind = f"the model {value(model)}" if model else "no model"
-        yield f"{plural(len(ids), 'has', 'have')} {kind}: {names(sorted(ids))}."
-    yield f"At that time {_standing(start)}."
-    yield from _leaves({**start, "relationships": ()})
+def _parts(_: claims.Claim, facts: Facts) -> Shape:
+    return {"twins": [*map(twin_leaves, facts["twins"])]}
 
 
-def _standing(twin: Facts) -> str:
-    life = " was retired and" if twin["retired"] else ""
-    return f"the twin {name(twin['id'])}{life} belonged to {name(twin['owner'])}"
+def _history(claim: claims.HistoryClaim, facts: Facts) -> Shape:
+    pruned = sum(each["pruned"] for each in facts["updates"])
+    return {**twin_leaves(facts["twin"]), "updates": [*_updates(claim)], "pruned": pruned}
 
 
-def _whole(twin: Facts) -> str:
-    return f"{_standing(twin)}, and the ledger held exactly {count_leaves(twin)} for it"
-
-
-def _leaves(twin: Facts) -> Iterator[str]:
-    for kind in state_kinds.TABLE.leaf_kinds:
-        for leaf in twin.get(kind.plural, ()):
-            words = LEAF_WORDS[kind.name]
-            yield f"The ledger held {words.present(twin['id'], leaf)}. {_origin(words, leaf)}"
-
-
-def _origin(words: LeafWords, leaf: Facts) -> str:
-    # Not "set by": the last change may have been an increment.
-    origin = leaf["origin"]
-    return f"{words.written} {names(origin['authors'])} on {moment(origin['block_time_us'])}."
-
-
-def _property(claim: claims.PropertyClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
-    words = words_at(facts["key"])
-    leaf = facts["leaf"]
-    if claim.opening:
-        held = f"On {_when(header)} the ledger held {words.present(claim.id, leaf)}"
-        yield f"{held}; that record stands for {_opened(claim, facts)}."
-        yield _origin(words._replace(written="It was written by"), leaf)
-    elif leaf:
-        yield f"On {_when(header)} the ledger held {words.present(claim.id, leaf)}."
-        yield _origin(words, leaf)
-    else:
-        yield f"On {_when(header)} the ledger held {words.absent(claim.id, facts['key'])}."
-    yield f"At that time {_standing(facts['twin'])}."
-
-
-def _opened(claim: claims.PropertyClaim, facts: Facts) -> str:
-    opening = facts["opening"]
-    if "value" in opening:
-        return f"the value {value(decode(claim.opening[1]))}"
-    size = plural(opening["size"], "byte")
-    if file := facts.get("checked_file"):
-        return f"exactly the {size} of the file {name(file['name'])}"
-    return f"a file of {size}, which is not part of this proof"
-
-
-def _parts(_: claims.PartsClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
-    count = plural(len(facts["twins"]), "twin")
-    yield f"This file shows parts of {count} as the ledger held them on {_when(header)}."
-    for twin in facts["twins"]:
-        yield f"At that time {_standing(twin)}."
-        yield from _leaves(twin)
-
-
-def _absent(claim: claims.AbsentClaim, header: BlockHeader, _: Facts) -> Iterator[str]:
-    yield f"On {_when(header)} the ledger had no twin named {name(claim.id)}."
-
-
-def _silence(claim: claims.SilenceClaim, header: BlockHeader, _: Facts) -> Iterator[str]:
-    first = BlockHeader.decode(claim.first.block.header)
-    yield (
-        f"After {_when(first)}, up to and including {_when(header)}, the ledger recorded no change"
-        f" to the twin {name(claim.id)}, {ONLY_PUBLIC}."
-    )
-
-
-def _history(claim: claims.HistoryClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
-    twin, count = facts["twin"], plural(len(claim.updates), "change")
-    disclosed: dict[bytes, tuple[str, dict[int, operation_pb2.Operation]]] = {
-        transaction_id(each.body): (
-            names(signed_transactions.authors(each)),
-            dict(enumerate(operation_messages(each.body))),
-        )
-        for each in claim.transactions
+def _updates(claim: claims.HistoryClaim) -> Iterator[Shape]:
+    signed: dict[bytes, Shape] = {
+        transaction_id(it.body): _transaction(it) for it in claim.transactions
     }
-    effects = _by_id(claim.effects)
-    hidden = sum(each["pruned"] for each in facts["updates"])
-    yield (
-        f"Up to {_when(header)} the ledger recorded exactly {count} to the twin {name(claim.id)}."
-        + (
-            f" This file leaves out the content of {hidden}."
-            if hidden
-            else " All are in this file."
-        )
-    )
-    for number, update in enumerate(claim.updates, start=1):
-        words = "its author and its content are not in this file"
-        if update.transaction in disclosed:
-            authors, operations = disclosed[update.transaction]
-            operation = operations.get(update.operation, operation_pb2.Operation())
-            words = f"{authors} {describe(operation, done=True)}"
-        elif effect := effects.get(update.transaction):
-            who = names(effect.authors)
-            who = f"{who}, by approval {effect.approval}," if effect.approval else f"the rule {who}"
-            words = (
-                f"{who} {describe(effect.operation(), done=True)},"
-                f" caused by transaction {effect.cause_id.hex()}"
-            )
-        yield f"Change {number}, on {moment(update.time.us)}: {words}."
-    yield f"After these changes {_whole(twin)}."
-    yield from _leaves(twin)
+    effects = {each["id"]: each for each in map(_effect, claim.effects)}
+    for version, update in enumerate(claim.updates, start=1):
+        transaction, effect = signed.get(update.transaction), effects.get(update.transaction)
+        operations = transaction["body"]["operations"] if transaction else []
+        is_signed = 0 <= update.operation < len(operations)
+        yield {
+            "version": version,
+            "height": update.height,
+            "block_time_us": update.time.us,
+            "transaction": transaction,
+            "effect": effect,
+            "operation": operations[update.operation]
+            if is_signed
+            else effect and effect["operation"],
+        }
 
 
-# The ledger as a whole.
+def _case(_: claims.CaseClaim, facts: Facts) -> Shape:
+    case = shapes.of_case(facts)
+    return case | weighty([each for each in case["timeline"] if each["twin"] == case["id"]])
 
 
-def _head(_: claims.HeadClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
-    ledger, members = value(facts["consortium"]), names(facts["members"])
-    yield f"On {_when(header)} the ledger {ledger} was shared by the companies {members}."
+def _false_seal(_: claims.FalseSealClaim, facts: Facts) -> Shape:
+    sides = {
+        side: {"count": it["samples"], "sum": it["sum"], "corrections": it["notes"]}
+        for side, it in (("sealed", facts["sealed"]), ("sent", facts["sent"]))
+    }
+    from_us = facts["day"] * DAY_US + (facts["hour"] or 0) * HOUR_US
+    fault = {"kind": facts["fault"], "from_us": from_us, **sides}
+    return {**facts, "id": facts["twin_id"], "number": facts["seal"], "fault": fault}
+
+
+# Records of the state.
 
 
 def models_in(claim: claims.StateClaim) -> list[ModelRecord]:
@@ -307,56 +142,64 @@ def models_in(claim: claims.StateClaim) -> list[ModelRecord]:
     return [ModelRecord.decode(each.value or b"") for each in claim.values]
 
 
-def _state(claim: claims.StateClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
+def approval_in(claim: claims.Claim) -> ApprovalRecord | None:
+    """Returns the approval if a claim is that of one approval's record and nothing else."""
+    if isinstance(claim, claims.StateClaim) and len(claim.values) == 1:
+        key, raw = claim.values[0].key, claim.values[0].value
+        if raw and key.startswith(APPROVALS) and key.removeprefix(APPROVALS).isdigit():
+            with suppress(LedgerError, ValueError):
+                record = ApprovalRecord.decode(int(key.removeprefix(APPROVALS)), raw)
+                return record if record.messages() else None
+    return None
+
+
+def _records(claim: claims.StateClaim, header: BlockHeader, facts: Facts) -> list[str]:
+    """Returns the sentences for records that have their own."""
     if models := models_in(claim):
-        yield from _models(models, header)
-        return
+        return sentences("models", header, [*map(_model, models)])
     if approval := approval_in(claim):
-        yield from approval_sentences(approval, header, facts.get("approval"))
-        return
-    if "totals" in facts:
-        yield from totals_sentences(header, facts)
-        return
-    count = plural(len(facts["values"]), "name")
-    yield f"This file shows the ledger's internal records under {count} as of {_when(header)}."
-    for key, record in facts["values"].items():
-        yield f"The ledger held {'no' if record is None else 'a'} record under {name(key)}."
+        return sentences("approval", header, approval, approval.messages(), facts.get("approval"))
+    if totals := facts.get("totals"):
+        return sentences("totals", header, shapes.of_totals(totals), [*shapes.file_remarks(facts)])
+    return []
 
 
-def _models(records: list[ModelRecord], header: BlockHeader) -> Iterator[str]:
-    needs = {each.model.id: read_model(each.model).needs for each in records}
-    needed = {model_id for each in needs.values() for model_id in each}
-    for record in sorted(records, key=lambda each: each.model.id in needed):
-        model, origin = record.model, record.origin
-        yield (
-            f"On {_when(header)} the ledger held the model {model.id}, which"
-            f" {names(origin.authors)} registered on {day(origin.block_time_us)}."
-        )
-        if model.extends:
-            yield f"It extends {listing(model.extends)}."
-        for part in own_parts(model):
-            kind = f"writable {part.kind}" if part.content.property.writable else part.kind
-            about = " in ".join(filter(None, (part.type_text, part.unit())))
-            yield f"It has the {kind} {part.path}{f' ({about})' if about else ''}."
-    if absent := sorted(needed - needs.keys()):
-        yield f"This file does not show {listing(absent)}."
+def _model(record: ModelRecord) -> Shape:
+    model = record.model
+    parts = [
+        {
+            "kind": each.kind,
+            "path": each.path,
+            "is_writable": each.content.property.writable,
+            "type": " in ".join(filter(None, (each.type_text, each.unit()))),
+        }
+        for each in own_parts(model)
+    ]
+    names = {"id": model.id, "extends": [*model.extends], "needs": [*read_model(model).needs]}
+    return {**names, "origin": record.origin, "parts": parts}
 
 
-_SUMMARIES: Final[dict[str, Callable[[Any, BlockHeader, Facts], Iterable[str]]]] = {
-    "head": _head,
-    "twin": _twin,
+_SHAPES: Final[dict[str, Callable[[Any, Facts], Shape]]] = {
+    "head": lambda _, facts: {
+        "consortium": {
+            "name": facts["consortium"],
+            "members": [{"name": it} for it in facts["members"]],
+        }
+    },
+    "twin": lambda _, facts: twin_leaves(facts["twin"]),
     "property": _property,
-    "absent": _absent,
+    "absent": lambda claim, _: {"id": claim.id},
     "history": _history,
-    "silence": _silence,
-    "transaction": _transaction,
-    "block": _block,
-    "state": _state,
+    "silence": lambda claim, facts: {
+        "twin": facts["twin"],
+        "first_header": BlockHeader.decode(claim.first.block.header),
+    },
+    "transaction": lambda claim, _: outcome(claim.transaction, claim.receipt),
+    "block": lambda claim, _: {"entries": [*map(outcome, claim.transactions, claim.receipts)]},
+    "state": lambda claim, _: {"values": claim.values},
     "parts": _parts,
     "transactions": _transactions,
-    "case": lambda _claim, _header, facts: case_summary(facts),
-    "excursion": lambda _claim, _header, facts: iter([facts["answer"]]),
-    "series": lambda _claim, _header, facts: series_sentences(facts),
-    "false_seal": lambda _claim, header, facts: false_seal_sentences(header, facts),
+    "case": _case,
+    "series": lambda _, facts: shapes.of_series(facts),
+    "false_seal": _false_seal,
 }
-invariant(_SUMMARIES.keys() == claims.CLAIMS.keys(), "every kind of claim has a summary")

@@ -9,7 +9,7 @@ import { OperationSchema } from "../src/v1/operation_pb.js";
 import { describe, describeFailure, LedgerError, verifyFile } from "../src/verify/index.js";
 import { floatText, rounded } from "../src/wording/formats.js";
 import { jsonText, operationJson } from "../src/wording/json.js";
-import { done, requested } from "../src/wording/operations.js";
+import { describeOperation } from "../src/wording/operations.js";
 
 type Question = Record<string, Uint8Array | undefined>;
 
@@ -27,7 +27,11 @@ function answer(question: Question): unknown[] {
   if (question.proof) return verdict(question.proof, question);
   if (question.operation) {
     const operation = fromBinary(OperationSchema, question.operation);
-    return [done(operation), requested(operation), jsonText(operationJson(operation))];
+    return [
+      describeOperation(operation),
+      describeOperation(operation, false),
+      jsonText(operationJson(operation)),
+    ];
   }
   const number = Buffer.from(question.double ?? []).readDoubleBE();
   return [floatText(number), rounded(number)];

@@ -26,6 +26,7 @@ from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StatedEpisode
+from twinledger.proofs.wording.catalogue import SOURCES
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.rules.binding import followed_key
 from twinledger.twins.series.corrections import SampleChange
@@ -485,7 +486,8 @@ def test_the_largest_share_is_always_named(trips, answer):
 
 
 def test_warnings_that_do_not_fit_are_counted_and_follow_the_answer(trips, cases, monkeypatch):
-    monkeypatch.setattr("twinledger.proofs.excursions.answer.WORDS_MAX", 20)
+    parameters, text = SOURCES["answer"]
+    monkeypatch.setitem(SOURCES, "answer", (parameters, text.replace("<= 53", "<= 20")))
     first, *rest = trips.evidence("taken-over").proof.proven.claim.summary
     assert first.endswith("See 2 WARNINGS below. As of 22 November 2026.")
     assert rest[0] == "WARNING: polar did NOT sign the take-over."

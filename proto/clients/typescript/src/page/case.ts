@@ -4,11 +4,9 @@ import { isRuleVersion } from "../core/names.js";
 import type * as checked from "../verify/case-result.js";
 import { isReport } from "../verify/excursions/entries.js";
 import type { CustodyEntry } from "../verify/excursions/result.js";
-import { between } from "../wording/case.js";
-import { custodySentence } from "../wording/custody.js";
-import { describeEntry } from "../wording/entries.js";
-import { unitText } from "../wording/models.js";
-import { grouping, partPhrase, propertyPhrase, value } from "../wording/phrases.js";
+import { describeEntry } from "../wording/case.js";
+import { say } from "../wording/catalogue.js";
+import { grouping, unitText, value } from "../wording/phrases.js";
 import { companiesOf, type Entry, type OverTime, type Series } from "./report.js";
 import { datesOf, ofPeriods, ofPoints, ofPrivate, RARE } from "./series.js";
 
@@ -93,7 +91,7 @@ function ofCustody(twinId: string, entry: CustodyEntry): Entry {
     height,
     name: "",
     companies: companiesOf(authors),
-    text: custodySentence(twinId, entry).slice(0, -1), // the timeline ends it
+    text: say("custody", twinId, entry).slice(0, -1), // the timeline ends it
     remarks: [],
   };
 }
@@ -102,14 +100,14 @@ function ofTotals(totals: checked.CaseSeries, listed: readonly checked.SampleEnt
   const { count, corrections } = totals.whole;
   const counted = listed.filter(({ corrected }) => corrected === false);
   if (count <= RARE && !corrections && BigInt(counted.length) === count) return [];
-  return ofPeriods(titled(partPhrase(totals.twinId, totals.series), totals), totals.periods);
+  return ofPeriods(titled(say("part", totals.twinId, totals.series), totals), totals.periods);
 }
 
 /** Values in different units get different charts. */
 function ofValues({ twinId, path, section, label, points, complete }: checked.Course): Series[] {
-  const subject = propertyPhrase(twinId, path, section === "desired");
+  const subject = say("property", twinId, path, section);
   const byUnit = grouping(points, ({ unit }) => unit);
-  const gaps = between(complete && byUnit.size === 1);
+  const gaps = say("between", complete && byUnit.size === 1);
   return [...byUnit].flatMap(([unit, some]) => {
     const dates = datesOf(some.map(({ origin }) => origin.observedAtUs !== null));
     const title = titled(subject, { label, unit });

@@ -1,7 +1,8 @@
 /** Derives what a verified claim shows over time, and bounds it for the page. */
 
 import type { CheckedClaim, ProvenTotals } from "../verify/result.js";
-import { partPhrase, plural } from "../wording/phrases.js";
+import { say } from "../wording/catalogue.js";
+import { plural } from "../wording/phrases.js";
 import { ofCase } from "./case.js";
 import { ofHistory } from "./history.js";
 import { byDate, type Entry, type OverTime } from "./report.js";
@@ -32,7 +33,7 @@ export function courseOf(claim: CheckedClaim): OverTime {
 }
 
 function ofTotals(totals: ProvenTotals): OverTime {
-  const title = partPhrase(totals.twinId, totals.series);
+  const title = say("part", totals.twinId, totals.series);
   return { timeline: [], series: ofPeriods(title, totals.periods), omissions: [] };
 }
 

@@ -4,7 +4,7 @@ import { natural } from "../core/bytes.js";
 import type { Sample } from "../verify/claims/totals.js";
 import { isNumber } from "../verify/excursions/clause.js";
 import { type CheckedExcursion, leading } from "../verify/excursions/result.js";
-import { dated } from "../wording/answer.js";
+import { say } from "../wording/catalogue.js";
 import { minutes } from "../wording/clauses.js";
 import { name, value } from "../wording/phrases.js";
 import type { Point, Trip } from "./report.js";
@@ -54,6 +54,6 @@ export function tripOf(it: CheckedExcursion): Trip {
     ]),
     legs,
     excursions: figures.excursions.map((each) => [ms(each.startUs), ms(each.untilUs)]),
-    caption: `The sender chose the period: ${dated(fromUs)} to ${dated(toUs)} UTC. The ledger is shown as of ${dated(it.header.timeUs)}.`,
+    caption: `The sender chose the period: ${say("span", fromUs, toUs)}. The ledger is shown as of ${say("dated", it.header.timeUs)}. The file does not prove the unit.`,
   };
 }

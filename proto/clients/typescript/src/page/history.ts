@@ -10,9 +10,10 @@ import type { Dated } from "../verify/case-result.js";
 import { ordered } from "../verify/claims/ordering.js";
 import { particulars } from "../verify/claims/timeline.js";
 import type { CheckedHistory, Update } from "../verify/result.js";
-import { authorPhrase, orderRemarks, undated } from "../wording/entries.js";
-import { done } from "../wording/operations.js";
-import { partPhrase, plural, propertyPhrase, value } from "../wording/phrases.js";
+import { undated } from "../wording/case.js";
+import { say, sentences } from "../wording/catalogue.js";
+import { describeOperation } from "../wording/operations.js";
+import { plural, value } from "../wording/phrases.js";
 import { companiesOf, dateOf, type Entry, type OverTime } from "./report.js";
 import { datesOf, isNumber, ofPoints, type Point, RARE } from "./series.js";
 
@@ -61,7 +62,7 @@ export function ofHistory({ twin, updates }: CheckedHistory): OverTime {
     series: [
       ...samples
         .filter(([series]) => !rare.has(series))
-        .flatMap(([series, some]) => ofPoints(partPhrase(twin.id, series), some, readings)),
+        .flatMap(([series, some]) => ofPoints(say("part", twin.id, series), some, readings)),
       ...properties
         .filter(([, points]) => points.length > 1)
         .flatMap(([title, points]) => ofPoints(title, points, datesOf(points.map(isStated)))),
@@ -85,7 +86,7 @@ function withOrder(twinId: string, compared: readonly Compared[]): Entry[] {
   return timeline.flatMap(({ entry, ...order }) => {
     if (!entry) return [];
     const kind = entry.kind === "other" && order.afterAlarms.length ? "value" : entry.kind;
-    return { ...entry, kind, remarks: [...orderRemarks(order), ...entry.remarks] };
+    return { ...entry, kind, remarks: [...sentences("remarks", order), ...entry.remarks] };
   });
 }
 
@@ -109,7 +110,7 @@ function statedUs({ operation }: Update): bigint | null {
 
 function origin({ transaction, effect, blockTimeUs, height }: Update) {
   const authors = (effect ?? transaction)?.authors ?? [];
-  const who = authorPhrase({ authors, effect });
+  const who = say("author", authors, effect);
   return { who, companies: companiesOf(authors), recordedUs: blockTimeUs, height };
 }
 
@@ -123,7 +124,7 @@ function entryOf(update: Update, otherwise: Entry["kind"]): Compared[] {
     kind: KINDS[operation.kind.case] ?? otherwise,
     statedUs: statedUs(update),
     name: own.name,
-    text: `${who} ${done(undated(operation))}`,
+    text: `${who} ${describeOperation(undated(operation))}`,
     remarks: [],
   };
   let kind: string = KINDS[operation.kind.case] ?? (update.version === 1n ? "creation" : "change");
@@ -139,7 +140,7 @@ function sampleEntry(twinId: string, series: string, sample: Sample): Compared {
     kind: "sample",
     statedUs: sample.timeUs,
     name: series,
-    text: `${who} recorded ${value(sample.value)} as ${partPhrase(twinId, series)}`,
+    text: `${who} recorded ${value(sample.value)} as ${say("part", twinId, series)}`,
     remarks: sample.isCorrected ? ["That is its value after a CORRECTION."] : [],
   };
   return { ...unlistedSample(series, sample), entry };
@@ -208,7 +209,8 @@ function propertiesOf(twinId: string, updates: readonly Update[]): Map<string, W
     const isWrite =
       kind?.case === "createTwin" || kind?.case === "updateTwin" || kind?.case === "migrateTwin";
     for (const each of isWrite ? kind.value.changes : []) {
-      const title = propertyPhrase(twinId, each.path, each.section === Section.DESIRED);
+      const section = each.section === Section.DESIRED ? "desired" : "reported";
+      const title = say("property", twinId, each.path, section);
       const content = after(each, current.has(title) ? current.get(title) : absent);
       current.set(title, content);
       if (each.change.case === "delete") continue;

@@ -27,7 +27,6 @@ const attachedField = byId("attached", HTMLInputElement);
 const problem = byId("problem", HTMLElement);
 const result = byId("result", HTMLElement);
 const heading = byId("verdict", HTMLElement);
-const signedBy = byId("signed-by", HTMLElement);
 const fileName = byId("file-name", HTMLElement);
 const cancel = byId("cancel", HTMLButtonElement);
 const workerUrl = URL.createObjectURL(new Blob([WORKER_SOURCE], { type: "text/javascript" }));
@@ -40,7 +39,7 @@ function enter(state: "form" | "working" | Verdict["kind"]): void {
   document.body.dataset.state = state;
   document.title = TITLE;
   document.documentElement.style.removeProperty("--title");
-  for (const each of [result, heading, signedBy, fileName, problem]) each.replaceChildren();
+  for (const each of [result, heading, fileName, problem]) each.replaceChildren();
   for (const each of [proofField, chainField]) each.removeAttribute("aria-invalid");
 }
 
@@ -113,7 +112,6 @@ function display(verdict: Verdict, request: Request): void {
   document.title = [heading.textContent, subject, TITLE].filter(Boolean).join(" - ");
   // The style sheet prints it on each sheet. A legible text in JSON is a CSS string too.
   document.documentElement.style.setProperty("--title", JSON.stringify(document.title));
-  signedBy.textContent = report?.signedBy ?? "";
   byId("source-of-claim", HTMLElement).textContent = report?.isErasure
     ? "the companies stated"
     : "the ledger recorded";
@@ -155,6 +153,10 @@ byId("print", HTMLButtonElement).addEventListener("click", () => print());
 byId("clear", HTMLButtonElement).addEventListener("click", () => {
   for (const field of [headField, recoveryField, attachedField]) field.value = "";
   enter("form");
+});
+
+addEventListener("beforeprint", () => {
+  for (const each of result.querySelectorAll("details.printed")) each.setAttribute("open", "");
 });
 
 // Without these the browser would leave the page, and open the file.

@@ -11,11 +11,10 @@ import { twinName } from "../core/escapes.js";
 import { MAX_BYTES } from "../verify/bundle.js";
 import { verifyFile } from "../verify/files.js";
 import type { CheckedParts, VerifiedFile } from "../verify/result.js";
-import { describeFailure, signaturesOf } from "../wording/describe.js";
+import { say, sentences } from "../wording/catalogue.js";
+import { describeFailure, limits, signaturesOf } from "../wording/describe.js";
 import { legible } from "../wording/formats.js";
-import { originSentence, present } from "../wording/leaves.js";
-import { limits } from "../wording/limits.js";
-import { name, plural, some, when } from "../wording/phrases.js";
+import { name, plural, some } from "../wording/phrases.js";
 import { type Comparison, compare } from "./comparison.js";
 import { bullets, byId, html, sentence } from "./dom.js";
 import { signedBy } from "./report.js";
@@ -104,11 +103,10 @@ function report(file: VerifiedFile, claim: CheckedParts, comparison: Comparison)
 }
 
 function confirm(file: VerifiedFile, claim: CheckedParts, unchecked: readonly string[]): void {
-  // Not `describe`: with the words for every other kind of claim, the script would be too large.
   const signatures = signaturesOf(file.proven).map(({ company, words }) => `${company}: ${words}`);
   const held = claim.twins.flatMap(({ twin, leaves }) => [
     ...(twin.retired ? [`The twin ${name(twin.id)} was retired.`] : []),
-    ...leaves.map((leaf) => `The ledger held ${present(twin.id, leaf)}. ${originSentence(leaf)}`),
+    ...sentences("leaf_sentences", twin, leaves),
   ]);
   const leaves = claim.twins.flatMap((twin) => twin.leaves);
   const count = plural(leaves.filter(({ kind }) => kind !== "relationship").length, "value");
@@ -116,12 +114,12 @@ function confirm(file: VerifiedFile, claim: CheckedParts, unchecked: readonly st
   display(
     "proven",
     "PROVEN",
-    line(`This page has ${count} as the ledger held them on ${when(claim.header)}.`),
+    line(`This page has ${count} as the ledger held them on ${say("when", claim.header)}.`),
     ...(unchecked.length > 0 ? [line(gaps)] : []),
     line(signedBy(file.proven)),
     line("Your browser checked this. It took the following from this site, unproven:"),
     bullets(FROM_THIS_SITE),
-    folded("What this does not prove", [...limits(file), REPLACED]),
+    folded("What this does not prove", [...limits(file.proven, claim.kind, claim), REPLACED]),
     folded("Who signed", signatures),
     folded("What the proof itself says", held),
   );

@@ -35,6 +35,10 @@ export interface Report extends Omit<Description, "text">, OverTime {
   readonly subject: string;
   /** The chart below the answer, if it is the evidence for an alarm. */
   readonly trip: Trip | null;
+  /** Whether it shows an alarm, an excursion, a rejected request or a false seal. */
+  readonly hasAlarm: boolean;
+  /** The overview's warnings about this very file; null if none of the overview may be folded. */
+  readonly caveats: readonly string[] | null;
   /** Whether it shows a request that the ledger rejected. */
   readonly hasRejection: boolean;
   /** Whether it has confirmations of an erasure, which are signed outside the ledger. */

@@ -3,8 +3,9 @@
 import type { CanonicalValue } from "../core/canonical.js";
 import type { Totals } from "../verify/result.js";
 import { type CheckedSeries, countedTotals } from "../verify/series/result.js";
+import { say } from "../wording/catalogue.js";
 import { grouped } from "../wording/formats.js";
-import { partPhrase, plural } from "../wording/phrases.js";
+import { plural } from "../wording/phrases.js";
 import type { Mark, Series } from "./report.js";
 
 /** A series with no more samples, such as a log of incidents, is listed instead of drawn. */
@@ -78,7 +79,7 @@ export function ofPeriods(title: string, periods: readonly Totals[]): Series[] {
 /** Returns the series of private samples, or of their hours if not all that count are listed. */
 export function ofPrivate(claim: CheckedSeries): Series[] {
   const { twinId, series, samples, periods } = countedTotals(claim);
-  const title = partPhrase(twinId, series) + (claim.complete ? "" : ", WITH GAPS");
+  const title = say("part", twinId, series) + (claim.complete ? "" : ", WITH GAPS");
   if (claim.detail !== "samples" || claim.publicCount) return ofPeriods(title, periods);
   return ofPoints(title, samples, "Each dot is one reading, at the date that its author states.");
 }

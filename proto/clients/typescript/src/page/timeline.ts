@@ -29,15 +29,8 @@ const FLAGGED: readonly Entry["kind"][] = [
   "custody",
   "retirement",
 ];
-const SHORT = 6;
 /** With more entries than these, ordinary changes are listed only on request. */
 const ALL_LISTED_MAX = 3;
-
-/** Returns whether the timeline, as it is listed at first, leaves room for a chart below it. */
-export function isShort(entries: readonly Entry[]): boolean {
-  const weighty = entries.filter(({ kind }) => kind !== "other");
-  return (weighty.length || entries.length) <= SHORT;
-}
 
 export function numbered(entries: readonly Entry[]): Flags {
   const flagged = entries.filter(({ kind }) => FLAGGED.includes(kind));

@@ -3,8 +3,8 @@
 import { grouped } from "../wording/formats.js";
 import { chart } from "./chart.js";
 import { bullets, html, sentence } from "./dom.js";
-import type { Refusal, Report, Trip, Verdict } from "./report.js";
-import { isShort, numbered, timeline } from "./timeline.js";
+import type { Refusal, Report, Verdict } from "./report.js";
+import { numbered, timeline } from "./timeline.js";
 import { tripChart } from "./trip.js";
 
 const LINES_AT_ONCE = 500;
@@ -26,63 +26,53 @@ export function draw(verdict: Verdict): HTMLElement[] {
   }
 }
 
+/** The answer and its chart come first. What holds for any proof is folded. */
 function proven(report: Report): HTMLElement[] {
-  // In two pieces, because on a phone the timeline stands between them.
-  const [headline, ...others] = report.overview.map(paragraph);
-  const overview = html(
-    "section",
-    { id: "overview", class: "sheet" },
-    report.trip
-      ? html("h2", {}, "What this rests on")
-      : html("div", { id: "headline" }, html("h2", {}, "What the file proves"), headline),
-    html("div", { id: "sentences" }, ...others),
-  );
+  const { timeline: entries, omissions, overview, summary } = report;
+  const flags = numbered(entries);
+  const [first, ...others] = report.series.map((each) => chart(each, flags));
+  const lead = answer(report, report.trip ? tripChart(report.trip) : first);
+  const events = entries.length > 0 && sheet("timeline", "Timeline", ...timeline(entries, flags));
   // The command's option is a field here.
   const limits = report.notProven.map((each) => each.replace("with --file", "under More files"));
-  const rest = [
-    signers(report),
-    sheet("limits", "What this does not prove", bullets(limits)),
-    sheet("words", "Twin and block", bullets(WORDS)),
-    identity(report),
-  ];
-  const course = overTime(report);
-  const columns = () =>
-    [[overview, ...rest], course].map((each) => html("div", { class: "column" }, ...each));
+  const [unfolded, rest] = sentences(report);
   return [
-    ...(report.trip ? [answer(report.overview[0] ?? "", report.trip)] : []),
-    ...(course.length > 0
-      ? [html("div", { class: "columns" }, ...columns())]
-      : [overview, ...rest]),
-    ...(report.summary.join() === report.overview.join()
-      ? []
-      : [folded("statement", "The full statement", report.summary, paragraph)]),
-    folded("details", "Technical details", report.details, (line) => html("p", {}, line)),
-  ];
+    events
+      ? html("div", { class: "columns" }, html("div", { class: "column" }, lead, unfolded), events)
+      : html("div", { class: "column" }, lead, unfolded),
+    omissions.length > 0 && sheet("omissions", "Not drawn", bullets(omissions)),
+    others.length > 0 && html("section", { id: "charts", class: "sheet" }, ...others),
+    rest,
+    signers(report),
+    folded("limits", "What this does not prove", bullets(limits)),
+    folded("words", "Twin and block", bullets(WORDS)),
+    identity(report),
+    summary.join() !== overview.join() &&
+      inPortions("statement", "The full statement", summary, paragraph),
+    inPortions("details", "Technical details", report.details, (line) => html("p", {}, line)),
+  ].filter((each) => each instanceof HTMLElement);
 }
 
 /** Each sentence has a line of its own, so that the one which names a company stands out. */
-function answer(text: string, trip: Trip): HTMLElement {
-  const lines = text.split(/(?<=\. )/).map((each) => html("span", {}, ...sentence(each)));
+function answer({ overview: [text = ""], hasAlarm }: Report, figure?: HTMLElement): HTMLElement {
+  // A full stop in a signer's own text ends no line.
+  const lines = text.match(/(?:"[^"]*"|[^"])+?(?:\. |$)/g) ?? [text];
   return html(
     "section",
-    { id: "answer", class: "sheet" },
-    html("p", {}, ...lines),
-    tripChart(trip),
+    { id: "answer", class: hasAlarm ? "sheet alarmed" : "sheet" },
+    html("p", {}, ...lines.map((each) => html("span", {}, ...sentence(each)))),
+    figure && html("div", { id: "chart" }, figure),
   );
 }
 
-function overTime({ timeline: entries, series, omissions }: Report): HTMLElement[] {
-  const flags = numbered(entries);
-  const [first, ...others] = series.map((each) => chart(each, flags));
-  const main = [
-    entries.length > 0 && sheet("timeline", "Timeline", ...timeline(entries, flags)),
-    first && html("section", { id: "chart", class: "sheet" }, first),
-  ];
+/** Returns the sentences after the answer: those to be seen at once, and those that are folded. */
+function sentences({ overview, caveats }: Report): [HTMLElement | false, HTMLElement | false] {
+  const all = overview.slice(1).map(paragraph);
+  if (!caveats) return [html("section", { id: "overview", class: "sheet" }, ...all), false];
   return [
-    ...(isShort(entries) ? main : main.reverse()),
-    omissions.length > 0 && sheet("omissions", "Not drawn", bullets(omissions)),
-    others.length > 0 && html("section", { id: "charts", class: "sheet" }, ...others),
-  ].filter((each) => each instanceof HTMLElement);
+    caveats.length > 0 && sheet("caveats", "Warnings about this file", ...caveats.map(paragraph)),
+    folded("overview", "What this rests on", ...all),
+  ];
 }
 
 function refused({ summary, advice, error, hashes }: Refusal): HTMLElement {
@@ -96,17 +86,18 @@ function refused({ summary, advice, error, hashes }: Refusal): HTMLElement {
   );
 }
 
-function signers({ signatures, quorumSentence }: Report): HTMLElement {
+function signers({ signatures, signedBy, quorumSentence }: Report): HTMLElement {
   const rows = signatures.map(({ company, words }) =>
     html("tr", {}, html("th", { scope: "row" }, ...sentence(company)), html("td", {}, words)),
   );
   const table = html("table", {}, html("tbody", {}, ...rows));
-  return sheet("signers", "Who signed", table, html("p", { class: "note" }, quorumSentence));
+  const note = `They vouch only for the recording. ${quorumSentence}`;
+  return folded("signers", signedBy, table, html("p", { class: "note" }, note));
 }
 
 function identity({ chainId, hashes }: Report): HTMLElement {
   const files = hashes.map(([role, sha256]) => [`${role}, SHA-256`, sha256] as const);
-  return sheet(
+  return folded(
     "identity",
     "What was checked",
     numbers([["Chain id of the ledger", chainId], ...files]),
@@ -127,7 +118,7 @@ function numbers(items: readonly (readonly [string, string])[]): HTMLElement {
 }
 
 /** A history has up to some 100,000 lines, so they are drawn only on request and in portions. */
-function folded(
+function inPortions(
   id: string,
   title: string,
   lines: readonly string[],
@@ -147,6 +138,11 @@ function folded(
   details.addEventListener("toggle", add, { once: true });
   more.addEventListener("click", add);
   return details;
+}
+
+/** It is unfolded in print. */
+function folded(id: string, title: string, ...content: Node[]): HTMLElement {
+  return html("details", { id, class: "sheet printed" }, html("summary", {}, title), ...content);
 }
 
 function sheet(id: string, title: string, ...content: Node[]): HTMLElement {

@@ -7,7 +7,7 @@ import { MAX_BYTES } from "../verify/bundle.js";
 import { verifyFile } from "../verify/files.js";
 import { describe, describeFailure } from "../wording/describe.js";
 import { legible } from "../wording/formats.js";
-import { isRejection } from "../wording/overviews.js";
+import { isCaveat, isRejection } from "../wording/overviews.js";
 import { name } from "../wording/phrases.js";
 import { courseOf } from "./course.js";
 import { tripOf } from "./excursion.js";
@@ -58,16 +58,25 @@ async function judge(request: Request): Promise<Verdict> {
       hashes.push(["Attached file", toHex(verified.checkedFile.sha256)]);
     }
     const { proven } = verified;
-    const course = courseOf(proven.claim);
+    const { claim } = proven;
+    const course = courseOf(claim);
+    const trip = claim.kind === "excursion" ? tripOf(claim) : null;
+    const hasRejection = description.summary.some(isRejection);
+    const hasRaised = course.timeline.some(({ kind }) => kind === "alarm");
+    // Only in evidence is each sentence understood without the one before it.
+    const isEvidence = claim.kind === "case" || claim.kind === "excursion";
     return {
       kind: "proven",
       ...description,
       ...course,
-      trip: proven.claim.kind === "excursion" ? tripOf(proven.claim) : null,
+      trip,
+      hasAlarm:
+        hasRaised || hasRejection || !!trip?.excursions.length || claim.kind === "false_seal",
+      caveats: isEvidence ? description.overview.slice(1).filter(isCaveat) : null,
       signedBy: signedBy(proven),
       subject: verified.kind === "erasure" ? name(verified.id) : subjectOf(proven),
       isErasure: verified.kind === "erasure",
-      hasRejection: description.summary.some(isRejection),
+      hasRejection,
       chainId: toHex(proven.chainId),
       hashes,
     };

@@ -7,15 +7,14 @@
 
 export { type CanonicalMap, type CanonicalValue, Timestamp } from "../core/canonical.js";
 export { type Code, LedgerError } from "../core/errors.js";
+export { describeDisclosure, describeEntry, type EntryDescription } from "../wording/case.js";
 export {
   type Description,
   describe,
   describeFailure,
+  describeGap,
   type FailureDescription,
 } from "../wording/describe.js";
-export { describeDisclosure } from "../wording/disclosure.js";
-export { describeEntry, type EntryDescription } from "../wording/entries.js";
-export { describeGap } from "../wording/series.js";
 export { type Claim, MAX_BYTES } from "./bundle.js";
 export type * from "./case-result.js";
 export { checkClaim } from "./claims/checks.js";

@@ -2,7 +2,7 @@
 
 import type { Clause, Node } from "../verify/excursions/clause.js";
 import { grouped } from "./formats.js";
-import { name, names, plural, value } from "./phrases.js";
+import { name, plural, value } from "./phrases.js";
 
 const JOINS = ["&&", "||"];
 const INFIX = [...JOINS, "==", "!=", "<", "<=", ">", ">=", "in", "+", "-", "*", "/", "%"];
@@ -19,14 +19,13 @@ export function minutes(spanUs: bigint): string {
     : plural(tenths / 10n, "minute");
 }
 
-/** Returns `raises warm when telemetry.temperature > 8 for 30 minutes`. */
-export function clausePhrase({ node, silent, durationUs, inTotal, alarms }: Clause): string {
+/** Returns `telemetry.temperature > 8`. */
+export function condition({ node, silent }: Clause): string {
   const parts = silent.map((each) => `silent(${pathText(each)})`);
   if (!parts.length || node.name !== "literal" || node.content !== true) {
     parts.push(text(node, parts.length ? "&&" : ""));
   }
-  const duration = (durationUs ? ` for ${minutes(durationUs)}` : "") + (inTotal ? " in total" : "");
-  return `raises ${names([...new Set(alarms)]) || "no alarm"} when ${parts.join(" && ")}${duration}`;
+  return parts.join(" && ");
 }
 
 /** Returns a path as a rule writes it. */

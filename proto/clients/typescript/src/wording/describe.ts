@@ -2,20 +2,22 @@
  * Says in plain sentences what a verified proof means, in the very words of `twinledger verify`.
  *
  * A sentence says only what the file proves. Names and values are chosen by whoever signs a
- * transaction, so they enter a sentence only through `phrases`. After this file read `summaries`,
- * `limits` and `statements`, which write its sections. Python's tests compare every sentence.
+ * transaction, so they enter a sentence only through `phrases`. The sentences are those of the
+ * Python package's catalogue: read `catalogue` and `functions` next, and then `shapes`.
  */
 
-import { toHex } from "../core/bytes.js";
-import { type Code, LedgerError } from "../core/errors.js";
-import { memberOf } from "../core/names.js";
-import type { Proven, VerifiedFile } from "../verify/result.js";
-import { legible, legibleQuote, moment, timeText } from "./formats.js";
-import { limits } from "./limits.js";
+import { errorsAs, LedgerError } from "../core/errors.js";
+import { approvalIn } from "../verify/approvals.js";
+import { modelsIn } from "../verify/claims/models.js";
+import type { CheckedState, Proven, VerifiedFile } from "../verify/result.js";
+import type { Gap } from "../verify/series/result.js";
+import { say, sentences } from "./catalogue.js";
+import { values } from "./details.js";
+import { legible, legibleQuote } from "./formats.js";
+import { modelShape } from "./models.js";
 import { overviewOf } from "./overviews.js";
-import { name, plural, withOwnNames } from "./phrases.js";
-import { statements, values } from "./statements.js";
-import { summarize } from "./summaries.js";
+import { name, withOwnNames } from "./phrases.js";
+import { shapeOf } from "./shapes.js";
 
 /**
  * The meaning of a proof. No line has a control character, but any may quote markup from the
@@ -36,7 +38,7 @@ export interface Description {
   readonly notProven: readonly string[];
   /** The technical statements, the head, and every value in full. */
   readonly details: readonly string[];
-  /** All of these as `twinledger verify` prints them, without the last newline. */
+  /** All of these as `twinledger verify --explain` prints them, without the last newline. */
   readonly text: string;
 }
 
@@ -48,46 +50,22 @@ export interface FailureDescription {
   readonly text: string;
 }
 
-const FAILED = "The check failed: a file may be damaged, altered, or not a proof at all.";
-const NO_VERDICT = "Do not rely on this file. That does not show that what it claims is false.";
-/** Without NO_VERDICT, the proof is still evidence: against a recovery, a list or a file. */
-const FAILURES: Partial<Record<Code, readonly string[]>> = {
-  PROOF_NOT_ANCHORED: [
-    "Nothing shows yet that this file comes from the real ledger: anybody can invent a ledger" +
-      " and a file that fits it.",
-    NO_VERDICT,
-  ],
-  PROOF_WRONG_CHAIN: [
-    "This file does not come from the ledger whose chain id you gave.",
-    NO_VERDICT,
-  ],
-  PROOF_TRUNCATED: [
-    "The companies once signed this, but later restarted the ledger from an earlier point," +
-      " without it.",
-  ],
-  TRACE_INCOMPLETE: ["The list is not complete: the file itself shows that one is missing."],
-  ERASURE_UNCONFIRMED: [
-    "This file does not show that every holder destroyed the data.",
-    NO_VERDICT,
-  ],
-  SAMPLES_DIFFER: ["The proof is valid, but the file of samples does not agree with it."],
-  NO_HOURLY_TOTALS: ["The proof is valid, but it cannot vouch for a file of samples."],
-  FILE_DIFFERS: ["The proof is valid, but the file is not the one that it describes."],
-  NO_FILE_PROVEN: ["The proof is valid, but it cannot vouch for a file."],
-};
-
 /**
  * Returns what a verified file proves, who signed, and what it does not prove.
  *
  * @throws LedgerError if the witnesses signed a record that no ledger can hold. Nothing is proven then.
  */
 export function describe(file: VerifiedFile): Description {
-  const summary = Array.from(summarySentences(file), legible);
-  const overview = file.kind === "erasure" ? summary : overviewOf(summary, file.proven.claim);
-  const signatures = signaturesOf(file.proven);
-  const quorumSentence = quorumOf(file.proven);
-  const notProven = [...limits(file)];
-  const details = Array.from(detailLines(file), legible);
+  const { proven } = file;
+  const kind = file.kind === "bundle" ? proven.claim.kind : file.kind;
+  const shape = { ...shapeOf(proven.claim), ...file, kind };
+  const [main = "", ...others] = summarize(file, shape);
+  const summary = [main, ...sentences("state_signed", proven, kind), ...others].map(legible);
+  const overview = overviewOf(summary, kind, shape);
+  const signatures = signaturesOf(proven);
+  const quorumSentence = say("quorum", proven);
+  const notProven = limits(proven, kind, shape);
+  const details = Array.from(detailLines(file, shape), legible);
   const width = Math.max(...signatures.map(({ company }) => company.length));
   const table = signatures.map(({ company, words }) => `${company.padEnd(width)}  ${words}`);
   const isComplete = hasNoGap(file.proven);
@@ -104,7 +82,7 @@ export function describe(file: VerifiedFile): Description {
 /** Returns what it means that verifying a file threw this error. */
 export function describeFailure(failure: LedgerError): FailureDescription {
   const error = new LedgerError(failure.code, legible(failure.detail)); // it may quote the file
-  const summary = FAILURES[error.code] ?? [FAILED, NO_VERDICT];
+  const summary = sentences(`failure[${error.code}]`);
   const report = withOwnNames(`Error ${error.summary}\n  Next: ${error.nextStep}`, legibleQuote);
   return { summary, text: `${section("NOT PROVEN", summary)}\n\n${report}` };
 }
@@ -118,46 +96,51 @@ function section(title: string, lines: readonly string[]): string {
   return [title, ...lines].join("\n  ");
 }
 
-function* summarySentences(file: VerifiedFile): Generator<string> {
-  const { certificate, witnessSet, recovery } = file.proven;
-  const [main = "", ...others] = summarize(file);
-  yield main;
-  const companies = plural(witnessSet.seats.length, "company", "companies");
-  const signed = `${certificate.cosignatures.length} of the ${companies} signed this ledger state.`;
-  yield file.proven.claim.kind === "case"
-    ? `${signed} They vouch for the recording, not for what an entry's author says.`
-    : signed;
-  if (recovery) {
-    const lost = `entries that had followed block ${recovery.fork.height} until then may be lost`;
-    yield `The companies once restarted this ledger after losing too many servers; ${lost}.`;
+function summarize(file: VerifiedFile, shape: { kind: string }): string[] {
+  const { claim } = file.proven;
+  if (file.kind === "approval") {
+    return sentences("approval", claim.header, file.record, file.record.operations, file);
   }
-  yield* others;
+  return (claim.kind === "state" && records(claim)) || sentences(`summary[${shape.kind}]`, shape);
+}
+
+/** Returns the sentences for records that have their own. */
+function records(claim: CheckedState): string[] | null {
+  const { header, totals } = claim;
+  const models = errorsAs("PROOF_STATE", () => modelsIn(claim.values)?.map(modelShape));
+  if (models) return sentences("models", header, models);
+  const approval = approvalIn(claim);
+  if (approval) return sentences("approval", header, approval, approval.operations, null);
+  return totals && sentences("totals", header, totals, []);
+}
+
+/** Returns the limits of one kind of file or claim, and then those of every proof. */
+export function limits(proven: Proven, kind: string, shape: object): string[] {
+  const general = sentences("general_limits", proven, kind === "approval");
+  return [...sentences(`limits[${kind}]`, shape), ...general];
 }
 
 /** Returns each company that could sign, with words on whether it did. */
-export function signaturesOf({ certificate, witnessSet }: Proven): Description["signatures"] {
-  return witnessSet.seats.map(({ member }) => {
-    const signed = certificate.cosignatures.find((each) => memberOf(each.name) === member);
-    const words = signed
-      ? `signed on ${moment(signed.timestampS * 1_000_000n)}`
-      : "no signature in this file";
-    return { company: name(member), words };
-  });
+export function signaturesOf(proven: Proven): Description["signatures"] {
+  const members = proven.witnessSet.seats.map((seat) => seat.member);
+  return members.map((each) => ({ company: name(each), words: say("signature", proven, each) }));
 }
 
-function quorumOf({ certificate, witnessSet }: Proven): string {
-  const sentence = `The ledger's rules require ${plural(witnessSet.quorum, "signature")}.`;
-  if (certificate.cosignatures.length >= witnessSet.seats.length) return sentence;
-  return `${sentence} A missing one does not show that a company objected.`;
+/** Returns what is lacking, in a plain sentence. */
+export function describeGap(gap: Gap): string {
+  return say("gap", gap);
 }
 
-function* detailLines(file: VerifiedFile): Generator<string> {
-  const { checkpoint, cosignatures } = file.proven.certificate;
-  yield* statements(file);
-  yield `Chain ${toHex(file.proven.chainId)}.`;
-  yield `Head of height ${checkpoint.size - 1n}, root ${toHex(checkpoint.root)}.`;
-  for (const { name: witness, timestampS } of cosignatures) {
-    yield `Cosigned by ${witness} at ${timeText(timestampS * 1_000_000n)}.`;
+function* detailLines(file: VerifiedFile, shape: object): Generator<string> {
+  const { claim, recovery, chainId, certificate } = file.proven;
+  yield* sentences(`statements[${claim.kind}]`, shape);
+  if (file.kind === "trace") yield say("trace_statement", file.twins.length);
+  if (file.kind === "approval") {
+    yield say("approval_statement", file.record.hash);
+    yield* file.transactions.flatMap((each) => sentences("statements[transaction]", each.claim));
   }
+  const lost = recovery?.mayBeLost;
+  if (recovery) yield say("epoch", recovery, lost && [lost.first, lost.last]);
+  yield* sentences("head_details", chainId, certificate);
   yield* values(file);
 }

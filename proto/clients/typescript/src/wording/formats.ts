@@ -12,6 +12,11 @@ const MISLEADING = new RegExp(`[^ -~${LETTERS}]|["\\\\\`]|(?<=')'|(?<= ) `, "gu"
 /** The first microsecond of the year 1, and that of the year 10000. */
 const CALENDAR_START_US = -62_135_596_800_000_000n;
 const CALENDAR_END_US = 253_402_300_800_000_000n;
+/** A mean from one size to another is rounded to such fractions. */
+const MEAN_SCALES = [
+  { least: 1, limit: 1e12, scale: 100 },
+  { least: 0.01, limit: 1, scale: 10_000 },
+];
 const MONTHS =
   "January February March April May June July August September October November December".split(
     " ",
@@ -62,6 +67,13 @@ export function rounded(number: number): string {
   // `toPrecision` rounds an exact half away from zero, but Python rounds it to the even digit.
   const half = /^(-?\d\.\d{13}[02468])50+(e.*)$/.exec(number.toExponential(100));
   return floatText(Number(half ? `${half[1]}${half[2]}` : number.toPrecision(15)));
+}
+
+/** Returns a mean in few digits. */
+export function roughly(number: number): string {
+  const size = Math.abs(number);
+  const scale = MEAN_SCALES.find(({ least, limit }) => least <= size && size < limit)?.scale;
+  return rounded(scale ? Math.floor(number * scale + 0.5) / scale : number);
 }
 
 /** Returns the day in UTC, such as `17 December 2026`. */

@@ -1,36 +1,25 @@
-/** The plain sentences for registered models. */
+/** Gives a registered model the shape that its templates read. */
 
 import { fail } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
 import type { Content, EnumValue, Field, Model, Quantity, Schema } from "../v1/model_pb.js";
 import { DAMAGED, type ModelRecord, needs } from "../verify/claims/models.js";
-import type { BlockHeader } from "../verify/result.js";
-import { day, legibleQuote, shortened } from "./formats.js";
-import { listing, names, when } from "./phrases.js";
+import { shortened } from "./formats.js";
+import { modelText, unitText } from "./phrases.js";
 
-const TEXT_LENGTH_MAX = 60;
 const LISTED_MAX = 50;
 /** How many arrays and maps may nest in a model that the ledger accepts. */
 const NESTING_MAX = 8;
 
-/** Yields the sentences, first for the models that no other needs. */
-export function* modelSentences(records: ModelRecord[], header: BlockHeader): Generator<string> {
-  const needed = new Set(records.flatMap((each) => needs(each.definition)));
-  const rank = ({ definition }: ModelRecord) => Number(needed.has(definition.id));
-  for (const { definition: model, origin } of records.toSorted((a, b) => rank(a) - rank(b))) {
-    const registered = `${names(origin.authors)} registered on ${day(origin.blockTimeUs)}`;
-    yield `On ${when(header)} the ledger held the model ${word(model.id)}, which ${registered}.`;
-    if (model.extends.length > 0) yield `It extends ${listing(model.extends.map(word))}.`;
-    yield* model.contents.map((content) => contentSentence(model, content));
-  }
-  for (const { definition } of records) needed.delete(definition.id);
-  if (needed.size > 0) yield `This file does not show ${listing([...needed].sort().map(word))}.`;
-}
-
-function contentSentence(model: Model, { name, kind }: Content): string {
-  const writable = kind.case === "property" && kind.value.writable ? "writable " : "";
-  const type = typeText(model, kind);
-  return `It has the ${writable}${kind.case} ${word(name)}${type && ` (${type})`}.`;
+export function modelShape({ definition: model, origin }: ModelRecord): object {
+  const parts = model.contents.map(({ name, kind }) => ({
+    kind: kind.case,
+    path: word(name),
+    isWritable: kind.case === "property" && kind.value.writable,
+    type: typeText(model, kind),
+  }));
+  const [parents, needed] = [model.extends.map(word), needs(model).map(word)];
+  return { id: word(model.id), extends: parents, needs: needed, origin, parts };
 }
 
 function typeText(model: Model, kind: Content["kind"]): string {
@@ -65,11 +54,6 @@ function quantityText(model: Model, quantity: Quantity | undefined, isNested: bo
   return unit ? `${type} in ${unitText(unit)}` : type;
 }
 
-/** Returns a unit as it is if it is one plain word, and otherwise quoted. */
-export function unitText(unit: string): string {
-  return /^[\w.-]{1,64}$/.test(unit) ? unit : quote(unit);
-}
-
 /** Lists the fields of one object only: schemas are shared, so all could be very many. */
 function schemaText(
   model: Model,
@@ -91,16 +75,12 @@ function schemaText(
 
 function enumText({ name, value }: EnumValue): string {
   if (value?.kind.case === "intValue") return `${value.kind.value} (${word(name)})`;
-  return quote(value?.kind.case === "stringValue" ? value.kind.value : "");
+  return modelText(value?.kind.case === "stringValue" ? value.kind.value : "");
 }
 
 /** Returns an id or a name, which stands unquoted because the ledger allows no spaces in one. */
 function word(text: string): string {
   return /^[\w:;.-]+$/.test(text) ? text : fail("MODEL_INVALID", excerpt(text));
-}
-
-function quote(text: string): string {
-  return legibleQuote(shortened(text, TEXT_LENGTH_MAX));
 }
 
 function listed(texts: string[]): string {

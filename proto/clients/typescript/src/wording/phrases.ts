@@ -7,23 +7,17 @@
 
 import { isBytes } from "../core/bytes.js";
 import { type CanonicalMap, type CanonicalValue, Timestamp } from "../core/canonical.js";
-import { fail } from "../core/errors.js";
 import { MARKER, pathName, relationshipName, twinName } from "../core/escapes.js";
-import { isRuleVersion, partition } from "../core/names.js";
-import type { BlockHeader } from "../verify/result.js";
-import { floatText, grouped, legibleQuote, moment } from "./formats.js";
+import { isRuleVersion } from "../core/names.js";
+import { floatText, grouped, legibleQuote, moment, shortened } from "./formats.js";
 
 const REASON_MAX = 1_000;
 /** Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence. */
 const TEXT_CHARACTERS_MAX = 80;
 const ITEMS_MAX = 8;
-const SENTENCES_MAX = 6;
-const SENTENCE_MAX = 600;
-const CONTENT_KINDS = new Map([
-  ["reported", "private"],
-  ["desired", "private desired"],
-  ["file", "file"],
-]);
+const MODEL_TEXT_MAX = 60;
+const MINUTE_US = 60_000_000n;
+const TWO_YEARS_DAYS = 731n;
 
 /**
  * Returns an id, a path or an address as it is; anything else is quoted.
@@ -75,11 +69,6 @@ export function plural(count: bigint | number, one: string, many = `${one}s`): s
   return `${grouped(count)} ${Number(count) === 1 ? one : many}`;
 }
 
-/** Returns a block's time and height. Many blocks can share a second. */
-export function when(header: BlockHeader): string {
-  return `${moment(header.timeUs)} (block ${header.height})`;
-}
-
 /** Returns a property's value, or says what it is if it is too large for a sentence. */
 export function value(content: CanonicalValue): string {
   if (typeof content === "string") return text(content);
@@ -111,83 +100,40 @@ function collection(content: CanonicalValue[] | CanonicalMap): string {
   return `{${entries.join(", ")}}`;
 }
 
-/** Returns ` with the value 3`, or nothing for null. */
-export function withThe(noun: string, content: CanonicalValue): string {
-  return content === null ? "" : ` with the ${noun} ${value(content)}`;
-}
-
-/** Returns `giving the reason "..."`. */
-export function forReason(reason: string): string {
-  return `giving the reason ${wholeText(reason)}`;
-}
-
 /** Returns a reason or a note in quotes. One that the ledger allows is quoted whole. */
 export function wholeText(content: string): string {
   return [...content].length <= REASON_MAX ? legibleQuote(content) : value(content);
 }
 
-/** Returns the first sentences that are not too long, and one that counts the rest. */
-export function firstOf(sentences: readonly string[], one: string, many = `${one}s`): string[] {
-  const listed = sentences.filter((each) => each.length <= SENTENCE_MAX).slice(0, SENTENCES_MAX);
-  const rest = sentences.length - listed.length;
-  return rest
-    ? [...listed, `The details have ${plural(rest, `more ${one}`, `more ${many}`)}.`]
-    : listed;
+/** Like `name`, for the name of a relationship. */
+export function relationship(text: string): string {
+  const own = relationshipName(text);
+  return own === text ? name(text) : both(own, text);
 }
 
-/** Returns `pump-7's flow`. */
-export function partPhrase(twinId: string, path: string): string {
-  return `${name(twinId)}'s ${name(path)}`;
+/** Returns a unit as it is if it is one plain word, and otherwise quoted. */
+export function unitText(unit: string): string {
+  return /^[\w.-]{1,64}$/.test(unit) ? unit : modelText(unit);
 }
 
-/** Returns `pump-7's flow`, or `the desired value of pump-7's flow`. */
-export function propertyPhrase(twinId: string, path: string, isDesired: boolean): string {
-  return (isDesired ? "the desired value of " : "") + partPhrase(twinId, path);
+/** Returns the beginning of a model's text, quoted. */
+export function modelText(text: string): string {
+  return legibleQuote(shortened(text, MODEL_TEXT_MAX));
 }
 
-/** Returns `pump-7's private price`, or `pump-7's file manual.pdf`; or throws BAD_PATH. */
-export function contentPhrase(twinId: string, path: string): string {
-  const [top, rest] = partition(path, "/");
-  return `${name(twinId)}'s ${CONTENT_KINDS.get(top) ?? fail("BAD_PATH")} ${name(rest)}`;
-}
-
-/** Returns `link (feeds) from pump-7 to tank-1`. */
-export function linkPhrase(sourceId: string, relationship: string, targetId: string): string {
-  const own = relationshipName(relationship);
-  const label = own === relationship ? name(relationship) : both(own, relationship);
-  return `link (${label}) from ${name(sourceId)} to ${name(targetId)}`;
-}
-
-/** Returns `request 12 (reboot) to pump-7`. */
-export function requestPhrase(twinId: string, command: string, number: bigint): string {
-  return `request ${number} (${name(command)}) to ${name(twinId)}`;
-}
-
-/** Returns the words that follow `answered`: `as done`, or `as failed, saying "jammed"`. */
-export function answerPhrase(result: CanonicalValue, error: string): string {
-  if (error) return `as failed, saying ${value(error)}`;
-  return result === null ? "as done" : `as done,${withThe("result", result)}`;
-}
-
-/** Returns whom a rule is about, such as `every device of utility`. */
-export function subjectPhrase(subject: string): string {
-  const [kind, first, second, ...rest] = subject.split(":", 4).map(name);
-  if (subject === "custodian") return "the custodian";
-  if (first === undefined || rest.length > 0) return name(subject);
-  if (kind === "member") return second ? `every ${second} of ${first}` : `the company ${first}`;
-  if (kind === "custodian" && !second) return `every ${first} of the custodian`;
-  if (kind === "everyone" && !second) return `every ${first}`;
-  return kind === "identity" && !second ? first : name(subject);
-}
-
-/** Returns `the company maker and every device of utility`. */
-export function readersPhrase(readers: readonly string[]): string {
-  return listing(readers.map(subjectPhrase)) || "nobody";
+/** Returns `10 hours and 15 minutes`, rounded down to two units. */
+export function duration(spanUs: bigint): string {
+  const minutes = spanUs / MINUTE_US;
+  const days = minutes / 1_440n;
+  if (days >= TWO_YEARS_DAYS) return `over ${plural((days * 2n) / TWO_YEARS_DAYS, "year")}`;
+  const parts = { day: days, hour: (minutes / 60n) % 24n, minute: days ? 0n : minutes % 60n };
+  const phrases = Object.entries(parts).flatMap(([unit, n]) => (n ? [plural(n, unit)] : []));
+  return listing(phrases) || "less than a minute";
 }
 
 /** Returns items by their keys, in order of first use. Node.js 20 has no `Map.groupBy`. */
-export function grouping<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
+export function grouping<T, K>(items: readonly T[], keyOf: (item: T) => K): Map<K, T[]> {
+  const groups = new Map<K, T[]>();
   for (const item of items) {
     const group = groups.get(keyOf(item)) ?? [];
     group.push(item);
@@ -195,13 +141,3 @@ export function grouping<T>(items: readonly T[], keyOf: (item: T) => string): Ma
   }
   return groups;
 }
-
-/** Returns the words for the readers of a private series, among whom may be `all`. */
-export function seriesReaders(readers: readonly string[]): string {
-  return (
-    listing(readers.map((it) => (it === "all" ? "every company" : subjectPhrase(it)))) || "nobody"
-  );
-}
-
-/** Goes with all public figures: no proof of them shows whether their series has turned private. */
-export const ONLY_PUBLIC = "apart from any private samples";

@@ -2,7 +2,7 @@
  * The strict JSON of genesis, join and recovery files.
  *
  * `JSON.parse` will not do: it rounds integers beyond 2^53, takes 1.0 for 1, and lets the last of
- * two equal keys win. The parser's complaints are those of Python's, so both name the same spot.
+ * two equal keys win. So it only checks the syntax.
  */
 
 import { fromBase64, fromHex, fromUtf8, hasLoneSurrogate } from "../../core/bytes.js";
@@ -33,8 +33,7 @@ export class JsonField {
 
   static load(code: Code, raw: Uint8Array, where: string): JsonField {
     const text = fromUtf8(raw) ?? fail(code, "the file is not UTF-8");
-    if (nestsTooDeeply(text)) fail(code, "the file nests too deeply");
-    return new JsonField(code, new Parser(code, text).whole(), where);
+    return new JsonField(code, parse(code, text), where);
   }
 
   /** Throws the file's error. */
@@ -96,116 +95,55 @@ export class JsonField {
   }
 }
 
-function nestsTooDeeply(text: string): boolean {
-  let [depth, isInString] = [0, false];
-  for (let i = 0; i < text.length && depth <= DEPTH_MAX; i++) {
-    const character = text[i];
-    if (character === '"') isInString = !isInString;
-    else if (isInString) i += character === "\\" ? 1 : 0;
-    else if (character === "[" || character === "{") depth++;
-    else if (character === "]" || character === "}") depth--;
+/** Yields the texts, numbers, words and brackets. In valid JSON, the rest follows from them. */
+function* tokensOf(text: string): Generator<string> {
+  const next = /["[\]{}]|[\w.+-]+/g;
+  for (let match = next.exec(text); match; match = next.exec(text)) {
+    // One expression for a whole long text would overflow the engine's stack.
+    if (match[0] === '"') {
+      let end = next.lastIndex;
+      while (end < text.length && text[end] !== '"') end += text[end] === "\\" ? 2 : 1;
+      next.lastIndex = end + 1;
+    }
+    yield text.slice(match.index, next.lastIndex);
   }
-  return depth > DEPTH_MAX;
 }
 
-class Parser {
-  private at = 0;
-  private values = 0;
-  private hasLoneSurrogate = false;
-  private readonly code: Code;
-  private readonly text: string;
-
-  constructor(code: Code, text: string) {
-    this.code = code;
-    this.text = text;
+function parse(code: Code, text: string): Json {
+  const tokens: string[] = [];
+  let depth = 0;
+  for (const token of tokensOf(text)) {
+    depth += Number("[{".includes(token)) - Number("]}".includes(token));
+    if (depth > DEPTH_MAX) fail(code, "the file nests too deeply");
+    if (tokens.push(token) > VALUES_MAX) fail(code, `the file has more than ${VALUES_MAX} values`);
   }
-
-  whole(): Json {
-    if (this.text.startsWith("\ufeff")) this.wrong("Unexpected UTF-8 BOM (decode using utf-8-sig)");
-    const value = this.value();
-    if (this.next() !== undefined) this.wrong("Extra data");
-    return this.hasLoneSurrogate
-      ? fail(this.code, "a text in the file holds a lone surrogate")
-      : value;
+  try {
+    JSON.parse(text);
+  } catch {
+    fail(code, "the file is not JSON");
   }
+  return take(code, tokens.reverse());
+}
 
-  private value(): Json {
-    if (++this.values > VALUES_MAX) fail(this.code, `the file has more than ${VALUES_MAX} values`);
-    if (this.skips('"')) return this.string();
-    if (this.skips("[")) return this.sequence("]", () => this.value());
-    if (this.skips("{")) return this.object();
-    const word = this.take(/null|true|false|NaN|-?Infinity|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?/y);
-    if (!word) this.wrong("Expecting value");
-    if (/[NI]/.test(word)) fail(this.code, `${word} is no JSON`);
-    if (!/^-?\d+$/.test(word)) return JSON.parse(word);
-    return word.length > DIGITS_MAX
-      ? this.notJson(`a number has more than ${DIGITS_MAX} digits`)
-      : BigInt(word);
+/** Removes one value from the tokens of valid JSON, which are in reverse order. */
+function take(code: Code, tokens: string[]): Json {
+  const token = tokens.pop() ?? "";
+  if (token === "[" || token === "{") {
+    const items: Json[] = [];
+    while (!"]}".includes(tokens.at(-1) ?? "")) items.push(take(code, tokens));
+    return tokens.pop() === "]" ? items : objectOf(code, items);
   }
+  if (/^-?\d+$/.test(token)) {
+    return token.length > DIGITS_MAX ? fail(code, "the file is not JSON: a number is too long") : BigInt(token);
+  }
+  const value: Json = JSON.parse(token);
+  const isBroken = typeof value === "string" && hasLoneSurrogate(value);
+  return isBroken ? fail(code, "a text in the file holds a lone surrogate") : value;
+}
 
-  private object(): Json {
-    const pairs = this.sequence("}", (): [string, Json] => {
-      if (!this.skips('"')) this.wrong("Expecting property name enclosed in double quotes");
-      const key = this.string();
-      if (!this.skips(":")) this.wrong("Expecting ':' delimiter");
-      return [key, this.value()];
-    });
-    const content = new Map(pairs);
-    if (content.size === pairs.length) return content;
-    return fail(
-      this.code,
-      `a key appears twice among ${excerpt(pairs.map(([key]) => key).join(", "))}`,
-    );
-  }
-
-  private sequence<T>(end: string, read: () => T): T[] {
-    const items: T[] = [];
-    if (this.skips(end)) return items;
-    do items.push(read());
-    while (this.skips(","));
-    return this.skips(end) ? items : this.wrong("Expecting ',' delimiter");
-  }
-
-  private string(): string {
-    const start = this.at - 1;
-    // Piece by piece: one expression for a whole long string would overflow the engine's stack.
-    while (this.take(/[ !#-[\]-\uffff]+|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4}(?=.)/sy));
-    const rest = this.text.slice(this.at, this.at + 2);
-    if (rest === "" || rest === "\\") this.wrong("Unterminated string starting at", start);
-    if (rest === "\\u") this.wrong("Invalid \\uXXXX escape", this.at + 1);
-    if (rest[0] !== '"')
-      this.wrong(rest[0] === "\\" ? "Invalid \\escape" : "Invalid control character at");
-    const text: string = JSON.parse(this.text.slice(start, ++this.at));
-    this.hasLoneSurrogate ||= hasLoneSurrogate(text);
-    return text;
-  }
-
-  private take(pattern: RegExp): string {
-    pattern.lastIndex = this.at;
-    const match = pattern.exec(this.text)?.[0] ?? "";
-    this.at += match.length;
-    return match;
-  }
-
-  /** Passes over white space, and returns the character after it. */
-  private next(): string | undefined {
-    this.take(/[ \t\n\r]*/y);
-    return this.text[this.at];
-  }
-
-  private skips(character: string): boolean {
-    const isThere = this.next() === character;
-    if (isThere) this.at++;
-    return isThere;
-  }
-
-  private wrong(fault: string, at = this.at): never {
-    const before = this.text.slice(0, at).replace(/[\u{10000}-\u{10ffff}]/gu, " ");
-    const [line, column] = [before.split("\n").length, before.length - before.lastIndexOf("\n")];
-    return this.notJson(`${fault}: line ${line} column ${column} (char ${before.length})`);
-  }
-
-  private notJson(fault: string): never {
-    return fail(this.code, `the file is not JSON: ${excerpt(fault)}`);
-  }
+function objectOf(code: Code, items: Json[]): Json {
+  const keys = items.filter((_, index) => index % 2 === 0).map(String);
+  const content = new Map(keys.map((key, index) => [key, items[2 * index + 1] ?? null]));
+  if (content.size === keys.length) return content;
+  return fail(code, `a key appears twice among ${excerpt(keys.join(", "))}`);
 }
