@@ -17,6 +17,7 @@ from . import (
     flood,
     graphs,
     old_samples,
+    pages,
     past,
     questions,
     replay,
@@ -28,6 +29,7 @@ from .parts import Figure, Setting
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "replay": replay.measure,
     "questions": questions.measure,
+    "pages": pages.measure,
     "old-samples": old_samples.measure,
     "graphs": graphs.measure,
     "past": past.measure,

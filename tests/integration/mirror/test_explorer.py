@@ -2,7 +2,6 @@
 
 import asyncio
 import re
-import shlex
 import sqlite3
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -19,6 +18,7 @@ from playwright.sync_api import Page, expect
 from tests.integration.mirror import depot
 from tests.integration.mirror.depot import CHARGER, MARKUP, Depot
 from tests.support.cli.user import User, until
+from tests.support.mirror.accessibility import axe  # noqa: F401 - a fixture
 from tests.support.mirror.browser import (  # noqa: F401 - fixtures
     PHONE,
     chromium,
@@ -27,6 +27,7 @@ from tests.support.mirror.browser import (  # noqa: F401 - fixtures
     tab,
     visit,
 )
+from tests.support.mirror.firefox import firefox
 from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect_sync
@@ -113,6 +114,12 @@ def card(page: Page, title: str):
     return page.locator(".card").filter(has=page.get_by_role("heading", name=title, exact=True))
 
 
+def verify(page: Page):
+    """Verifies the value of the first chart, and returns the dialog."""
+    page.get_by_role("button", name="Verify:").first.click()
+    return page.get_by_role("dialog")
+
+
 def test_every_page_shows_hostile_text_as_text_and_fits_a_phone(site, page):
     page.set_viewport_size(PHONE)
     for path, text in PAGES.items():
@@ -140,7 +147,7 @@ def test_a_reader_sees_private_values_and_pictures_and_another_only_that_they_ex
     page.set_viewport_size(PHONE)
     site.open(page, "/twins/safe-1")
     expect(page.get_by_role("row", name="code")).to_contain_text(MARKUP)
-    expect(page.locator("main .card").first.get_by_role("heading")).to_have_text("Values")
+    expect(page.locator("main .card").nth(1).get_by_role("heading")).to_have_text("Values")
     expect(page.get_by_role("row", name="pin")).to_contain_text("erased by admin (utility)")
     picture = page.get_by_role("img", name="door.gif")
     picture.scroll_into_view_if_needed()
@@ -199,18 +206,18 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     expect(dialog).to_contain_text("Not proven: its rank")
     expect(dialog.get_by_text("signed this ledger state")).to_have_text(re.compile(r"^\d of the"))
     dialog.get_by_role("button", name="Close").press("Tab")
-    expect(dialog.locator("summary")).to_be_focused()
+    expect(dialog.locator("summary").first).to_be_focused()
     with page.expect_download() as download:
         dialog.get_by_role("button", name="Save as file").click()
     download.value.save_as(tmp_path / download.value.suggested_filename)
-    dialog.get_by_role("button", name="Check it yourself").click()
+    dialog.get_by_text("Check it yourself").click()
     expect(dialog.locator("pre")).to_be_visible()
     expect(dialog.get_by_text("the verifier for browsers")).to_have_attribute(
         "href", "/verifier.html"
     )
-    program, *arguments = shlex.split(dialog.locator("pre").inner_text())
     monkeypatch.chdir(tmp_path)
-    assert program == "twinledger"
+    trust = "--chain-id", dialog.locator("pre").inner_text()
+    arguments = "verify", download.value.suggested_filename, *trust
     assert "exactly 24 samples of charger-1's power" in User().type(*arguments)
 
 
@@ -237,10 +244,9 @@ def test_a_chart_keeps_the_value_of_a_slider_that_stands_in_a_gap(site, page):
 
 def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     site.open(page, "/twins/van-1")
-    expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1250")
-    expect(page.locator("main")).not_to_contain_text("certified by")  # the proof has its own count
+    expect(page.locator(".figure")).to_have_text("1250")
     expect(card(page, "Connected to")).to_contain_text("→ charges → this twincharger-1")
-    expect(card(page, "Who may read this")).to_contain_text("every device may write")
+    expect(page.locator("details.card").first).to_contain_text("Every device may write")
     expect(card(page, "History")).to_contain_text("admin (utility) added an access rule")
     assert card(page, "Values").bounding_box()["y"] < card(page, "History").bounding_box()["y"]
     page.keyboard.press("Tab")
@@ -251,7 +257,8 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     page.get_by_role("slider").press("ArrowRight")
     expect(page).to_have_url(re.compile(r"at=.*T00:15:00Z"))
     expect(page.locator(".slider-labels")).to_have_text(re.compile(r"UTC\s*now$"))
-    expect(card(page, "Proven")).to_contain_text("van-1's mileage as 1000")
+    expect(verify(page)).to_contain_text("van-1's mileage as 1000")
+    page.keyboard.press("Escape")
     expect(page.locator(".figure")).to_have_text("1000")
     expect(card(page, "History")).not_to_contain_text("1250")
     expect(card(page, "Connected to")).not_to_contain_text("charger-1")
@@ -270,25 +277,25 @@ def test_times_are_in_the_zone_of_the_browser_and_an_old_block_names_the_signed_
     page.goto(f"{site.mirror.url}/twins/van-1")
     expect(card(page, "History")).to_contain_text("times in Asia/Tokyo")
     expect(card(page, "History")).to_contain_text("21:00mileage: 1000 → 1250")
-    expect(card(page, "Proven")).to_contain_text("21:00 JST")
+    expect(verify(page)).to_contain_text("21:00 JST")
 
 
 def test_a_visitor_finds_out_why_a_work_order_exists_and_proves_an_event(site, page):
     page.set_viewport_size(PHONE)
     site.open(page, f"/transactions/{site.depot.cause_id}")
     failed, fired = card(page, "What rules did then").locator(".firing").all()
-    expect(failed).to_contain_text("utility/stop@1 failed for boiler-1")
+    expect(failed).to_contain_text("utility/stop failed for boiler-1")
     expect(failed).to_contain_text("NO_RELATED_TWIN")
     expect(fired).to_contain_text("temperature went from 41.5 to 38.5")
     fired.get_by_role("link", name=re.compile("^cold-")).first.click()
-    expect(card(page, "Values").get_by_role("link", name="utility/cold@1")).to_be_visible()
+    expect(card(page, "Values").get_by_role("link", name="utility/cold")).to_be_visible()
     card(page, "History").get_by_role("link", name="why?").first.click()
     firings = card(page, "Firings after one cause")
     expect(card(page, "What it does")).to_contain_text("temperature is below 40")
     expect(firings).to_contain_text("a transaction by admin (utility)")
 
     firings.get_by_role("link", name="boiler-1").first.click()
-    expect(card(page, "Rules")).to_contain_text(re.compile("cold@1fired .*stop@1failed "))
+    expect(card(page, "Rules")).to_contain_text(re.compile("“cold”fired .*“stop”failed "))
     expect(card(page, "Events")).to_contain_text(f"cold ({MARKUP})")
     card(page, "Events").get_by_role("button", name="Verify").click()
     expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
@@ -304,7 +311,7 @@ def test_a_value_that_was_altered_in_the_database_fails_loudly(site, page):
         try:
             site.open(page, f"/twins/charger-2?at={site.depot.yesterday_us}")
             expect(page.locator(".figure")).to_have_text("149 kW")
-            expect(card(page, "NOT PROVEN").get_by_role("alert")).to_contain_text("Do not rely")
+            expect(verify(page).get_by_role("alert")).to_contain_text("Do not rely")
             assert page.get_by_role("button", name="Save as file").count() == 0
         finally:
             database.execute(change, (-100, site.depot.yesterday_us))
@@ -336,8 +343,8 @@ def test_the_overview_names_the_twin_of_a_private_update_once(site, page):
 
 def test_the_overview_follows_the_ledger_and_its_search_finds_a_twin(site, page):
     site.open(page, "/")
-    expect(card(page, "Members")).to_contain_text("maintenance")
-    expect(card(page, "Members")).to_contain_text("1 proposal to vote on")
+    expect(page.locator(".condition")).to_contain_text("boiler-1")
+    expect(page.get_by_role("navigation").get_by_role("link")).to_have_count(6)
     search = page.get_by_role("searchbox")
     search.fill("newcom")
     aside(submit, site.mirror.layout, op.create_twin("newcomer", model="Bicycle"))
@@ -357,6 +364,71 @@ def test_twins_are_filtered_sorted_and_exported(site, page):
     table = page.request.get(f"{site.mirror.url}{export}").text()
     assert "charger-1" in table
     assert "charger-2" not in table
+
+
+def test_the_troubled_twin_is_on_the_first_screen_of_a_phone_and_axe_finds_nothing(
+    site,
+    page,
+    axe,  # noqa: F811
+):
+    page.set_viewport_size(PHONE)
+    for path in ("/", "/twins", "/twins/boiler-1"):
+        site.open(page, path)
+        trouble = page.locator("[data-state=trouble]", has_text="Alarm: cold").first
+        expect(trouble).to_be_in_viewport(ratio=1)
+        assert not page.locator("main img, main script, main b").count(), path
+        assert axe(page) == [], path
+
+
+def test_a_view_with_chosen_columns_is_saved_linked_and_deleted(site, page):
+    site.open(page, f"/twins?model={CHARGER}")
+    page.get_by_text("Columns and saved views").click()
+    for box in page.get_by_role("checkbox").all():
+        box.set_checked(box.get_attribute("name") == "telemetry/power")
+    page.get_by_role("button", name="Show these columns").click()
+    headings = ["Twin", "Condition", "Who has it", "Power"]
+    expect(page).to_have_url(re.compile("columns=telemetry/power$"))
+    settle(page)
+    page.get_by_text("Columns and saved views").click()
+    page.get_by_label("Name of this view").fill(MARKUP[:60])
+    page.get_by_role("button", name="Save", exact=True).click()
+    expect(page).to_have_url(re.compile("view="))
+    link = page.url.removeprefix(site.mirror.url)
+
+    site.open(page, "/twins")
+    page.get_by_role("group", name="Saved views").get_by_role("link").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text(MARKUP[:60])
+    expect(page.get_by_role("columnheader")).to_have_text(headings)
+    assert not page.locator("main img, main script, main b").count()
+    settle(page)
+    page.get_by_text("Columns and saved views").click()
+    page.get_by_role("button", name="Delete").click()
+    expect(page.get_by_role("status")).to_contain_text("is deleted")
+    expect(page.locator(".chip.saved")).to_have_count(0)
+    site.open(page, link)
+    expect(page.get_by_role("columnheader")).to_have_text(headings)
+
+
+def test_the_pages_work_in_firefox(site, tmp_path):
+    with firefox(tmp_path / "profile") as browser:
+        browser.open(site.mirror.url)
+        browser.type("[name=name]", "ada")
+        browser.type("[type=password]", depot.PASSWORD)
+        browser.click("button")
+        assert "boiler-1" in browser.text(".condition")
+        browser.open(f"{site.mirror.url}/twins?q=charger-1")
+        browser.settle()
+        browser.click("//summary[text()='Columns and saved views']")
+        browser.type("[name=view]", "Mine")
+        browser.click("//button[text()='Save']")
+        assert browser.text(".chip.saved") == "Mine"
+        browser.click("//a[text()='charger-1']")
+        browser.find(".chart text")
+        browser.settle()
+        browser.click(".shield")
+        browser.find("//*[@role='dialog']//h2[text()='Proven']")
+        browser.open(f"{site.mirror.url}/map")
+        browser.find("circle[data-twin=charger-2]")
 
 
 def test_a_login_sees_only_what_its_identity_may_read(site, page):
@@ -392,7 +464,15 @@ def test_no_address_breaks_a_page(site, page):
     forms = (
         *("/search?q=@", "/blocks/@", "/blocks?after=@", "/proposals/@", "/transactions/@"),
         *("/members?member=@", "/twins/@", "/twins/van-1?at=@", "/twins/hostile?chart=@&values=@"),
-        *("/twins?q=@", "/twins?model=@&owner=@", "/twins?sort=@", "/compare?of=@&by=@&q=@"),
+        *(
+            "/twins?q=@",
+            "/twins?model=@&owner=@",
+            "/twins?sort=@",
+            "/twins?columns=@&view=@",
+            "/twins?after=@",
+            "/twins?after=0:@",
+            "/compare?of=@&by=@&q=@",
+        ),
         *("/twins/van-1?from=@", "/twins/van-1?to=@&range=@", "/compare?tz=@&unit=@"),
         *("/compare?period=custom&from=@", "/compare?period=custom&to=@"),
         *("/rules?after=@", "/rules/@/@", "/rules/utility/cold?version=@"),

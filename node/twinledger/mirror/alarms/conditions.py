@@ -11,10 +11,11 @@ from enum import Enum, auto
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Select, select
+from sqlalchemy import Select, func, literal_column, select
 
 from twinledger.mirror.alarms import access, coverage, queries, silences
 from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup
+from twinledger.mirror.alarms.coverage import Store
 from twinledger.mirror.alarms.listings import listings_of, merged
 from twinledger.mirror.alarms.silences import Silence
 from twinledger.mirror.database import schema
@@ -23,16 +24,19 @@ from twinledger.mirror.reading import custody
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.sql import fetching, rights
-from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS, Effect
+from twinledger.twins.custody import find_custody
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.records import version_name
 
 TROUBLED_MAX: Final = 1_000
+_REPORTED: Final = "reported/"
 _NAMES_MAX: Final = 3
+_ALARMS_AT_ONCE: Final = 200
 _HOLDING_MAX: Final = 50
 _RULES_MAX: Final = 500
 
@@ -58,7 +62,7 @@ class TwinCondition:
     """One twin, as far as the reader may know.
 
     Attributes:
-        leg: The present custody.
+        leg: The present custody, if it was ever handed over.
         alarms: Its newest groups of open alarms; `has_more` if there are others.
     """
 
@@ -114,27 +118,52 @@ def troubled(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) 
 
 def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, TwinCondition]:
     """Returns the conditions of a page of twins. Raises TWIN_NOT_FOUND."""
-    marks = _marks(view, twin_ids)
-    return {it: _of_twin(view, view.twin(it), tuple(marks.get(it, ()))) for it in twin_ids}
+    with coverage.opened_stores(view) as stores:
+        marks, alarms = _marks(view, twin_ids), _alarms(view, stores, twin_ids)
+        doubts = {it: queries.doubts(view, stores, AlarmFilter(twin_id=it)) for it in twin_ids}
+    return {
+        it: _of_twin(view, view.twin(it), alarms[it], marks.get(it, []), is_checked=not doubts[it])
+        for it in twin_ids
+    }
 
 
-def _of_twin(view: View, twin: TwinRecord, marks: tuple[Value, ...]) -> TwinCondition:
-    alarms = queries.groups(view, AlarmFilter(twin_id=twin.twin_id), limit=_NAMES_MAX)
+def _alarms(
+    view: View, stores: list[Store], twin_ids: Sequence[str]
+) -> dict[str, list[AlarmGroup]]:
+    """Asks for all twins at once, and again only for those that may have several alarms."""
+    together = AlarmFilter(twins=Filter(twin_ids=tuple(twin_ids)))
+    listings = listings_of(view, stores)
+    every = merged(it.entries(together, None, _ALARMS_AT_ONCE) for it in listings)
+    entries, result = [*islice(every, _ALARMS_AT_ONCE)], dict[str, list[AlarmGroup]]()
+    for twin_id in twin_ids:
+        own = [it for it in entries if it.key.twin_id == twin_id]
+        if len(own) > 1 or len(entries) == _ALARMS_AT_ONCE:
+            page = queries.groups(view, AlarmFilter(twin_id=twin_id), limit=_NAMES_MAX + 1)
+            result[twin_id] = [*page.items]
+        else:
+            result[twin_id] = [AlarmGroup(1, queries.described(view, it, None)) for it in own]
+    return result
+
+
+def _of_twin(
+    view: View, twin: TwinRecord, alarms: list[AlarmGroup], marks: list[Value], *, is_checked: bool
+) -> TwinCondition:
     watching, silence = silences.watching(view, twin), silences.of_twin(view, twin)
     reasons = {
         Calm.RETIRED: twin.retired,
         Calm.HIDDEN: _hides_alarms(view, twin),
-        Calm.NOT_CHECKED: alarms.warnings or not all(_reads(view, twin, it) for it in watching),
+        Calm.NOT_CHECKED: not (is_checked and all(_reads(view, twin, it) for it in watching)),
         Calm.EMPTY: silence and silence.since_us is None,
         Calm.STALE: silence,
         Calm.UNWATCHED: not watching,
     }
+    has_moved = find_custody(view.state, twin.twin_id) is not None
     return TwinCondition(
         *(twin.twin_id, twin.model, twin.owner),
-        leg=next(iter(custody.of_twin(view, twin.twin_id, limit=1).items), None),
-        alarms=tuple(alarms.items),
-        has_more=alarms.next is not None,
-        marks=() if twin.retired else marks,
+        leg=custody.of_twin(view, twin.twin_id, limit=1).items[0] if has_moved else None,
+        alarms=tuple(alarms[:_NAMES_MAX]),
+        has_more=len(alarms) > _NAMES_MAX,
+        marks=() if twin.retired else tuple(marks),
         calm=next(filter(reasons.get, reasons), Calm.CLEAR),
         silence=silence,
     )
@@ -163,22 +192,27 @@ def _marked(view: View) -> Select[Any]:
     newest = select(version.rule, version.version).order_by(version.height.desc())
     newest = newest.where(version.text.contains("raise"), version.text.contains("set"))
     rows = view.once(_marked, lambda: view.rows(newest.limit(_RULES_MAX)))
-    constants = {
-        (version_name(*row), key)
+    constants = [
+        (version_name(*row), key.removeprefix(_REPORTED), node.content)
         for row in rows
         if (condition := condition_of(view, *row)).names
         for action in condition.rule.actions
         for key, node in action.assignments
-        if node.name == "literal" and key.startswith("reported/")
-    }
+        if node.name == "literal" and key.startswith(_REPORTED)
+    ]
     it = alias(schema.properties, "marked").c
-    key: Sql = it.section + "/" + it.path
-    return select(it.twin_id, key.label("key")).where(
-        it.path.in_(sorted({key.partition("/")[2] for _, key in constants})),
+    query = select(it.twin_id, (_REPORTED + it.path).label("key")).where(
+        it.path.in_(sorted({path for _, path, _ in constants})),
         it.section == "reported",
-        (it.authors + " " + key).in_(sorted(map(" ".join, constants))),
-        rights.reads(view, it.twin_id, key),
+        (it.authors + " " + it.path).in_(sorted({f"{rule} {path}" for rule, path, _ in constants})),
+        rights.reads(view, it.twin_id, _REPORTED + it.path),
     )
+    if not all(isinstance(value, str) and value.isprintable() for *_, value in constants):
+        return query
+    # Only so that the index of texts is used.
+    beginning = func.substr(it.text, literal_column("1"), literal_column(f"{schema.TEXT_PREFIX}"))
+    texts = sorted({value[: schema.TEXT_PREFIX] for *_, value in constants})
+    return query.where(it.text.is_not(None), beginning.in_(texts))
 
 
 def _marks(view: View, twin_ids: Sequence[str]) -> dict[str, list[Value]]:

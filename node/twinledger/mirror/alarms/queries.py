@@ -39,7 +39,7 @@ def page(
         entries, last = split([*islice(every, limit + 1)], limit, lambda it: it.key)
         notes = () if position else _warnings(view, stores, where, is_empty=not entries)
         seen = [closing_times.seen_us(view, stores, it) for it in entries]
-    items = [_alarm(view, *it) for it in zip(entries, seen, strict=True)]
+    items = [described(view, *it) for it in zip(entries, seen, strict=True)]
     return replace(paging.page(items, last), warnings=notes)
 
 
@@ -64,7 +64,7 @@ def _group(
     view: View, stores: list[Store], listings: list[Listing], own: AlarmFilter, head: Entry
 ) -> AlarmGroup:
     count = sum(it.total(own, _IN_GROUP_COUNTED)[0] for it in listings)
-    newest, latest = _alarm(view, head, closing_times.seen_us(view, stores, head)), None
+    newest, latest = described(view, head, closing_times.seen_us(view, stores, head)), None
     if count > 1:
         rows = (islice(it.entries(own, None, PAGE_MAX), PAGE_MAX) for it in listings[1:])
 
@@ -76,7 +76,7 @@ def _group(
             return is_left, descriptions.reach_us(view, it.row), holds
 
         last = max(chain([head], *rows), key=rank)
-        latest = None if last is head else _alarm(view, last, None)
+        latest = None if last is head else described(view, last, None)
     return AlarmGroup(count, newest, latest)
 
 
@@ -186,7 +186,8 @@ def doubts(view: View, stores: list[Store], where: AlarmFilter) -> list[str]:
     return notes
 
 
-def _alarm(view: View, entry: Entry, seen_us: int | None) -> RaisedAlarm:
+def described(view: View, entry: Entry, seen_us: int | None) -> RaisedAlarm:
+    """Returns the alarm of a listing's entry."""
     if entry.row:
         alarm = descriptions.of_row(view, entry.row, is_private=entry.is_private)
     else:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Select, func, select, tuple_
+from sqlalchemy import Double, Select, case, cast, select, tuple_
 
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.alarms import coverage
@@ -149,11 +149,13 @@ def outlook(view: View) -> Outlook:
 
 def _stale(view: View, tracks: Select[Any]) -> list[str]:
     series = schema.series.c
-    key, age_us = SERIES_PREFIX + series.name, view.visibility.time_us - series.latest_us
-    interval_us = (series.latest_us - series.earliest_us) // func.nullif(series["count"] - 1, 0)
+    key, gaps = SERIES_PREFIX + series.name, series["count"] - 1
+    # As doubles, since the difference of two stated times may not fit in 64 bits.
+    age_us = view.visibility.time_us - cast(series.latest_us, Double)
+    length_us = cast(series.latest_us, Double) - series.earliest_us
     query = select(series.twin_id).where(
-        age_us > HOUR_US,
-        age_us // _MISSED_READINGS > func.coalesce(interval_us, DAY_US),
+        series.latest_us < view.visibility.time_us - HOUR_US,
+        age_us > _MISSED_READINGS * case((gaps > 0, length_us / gaps), else_=float(DAY_US)),
         tracks.where(_TRACK.twin_id == series.twin_id, _TRACK.peak_path == key).exists(),
         ~select(schema.twins).filter_by(twin_id=series.twin_id, retired=True).exists(),
         rights.reads(view, series.twin_id, key),

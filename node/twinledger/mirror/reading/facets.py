@@ -64,7 +64,8 @@ def twins_by_model(view: View) -> list[tuple[str, int]]:
         query = select(twin.c.model, func.count()).group_by(twin.c.model)
         twin_id = twin.c.twin_id
         query = query.where(twin_id.in_(rights.candidates(view)), rights.sees(view, twin_id))
-    used = [(model, int(twins)) for model, twins in view.rows(query) if twins]
+    rows = view.once(twins_by_model, lambda: view.rows(query))
+    used = [(model, int(twins)) for model, twins in rows if twins]
     return sorted(used, key=lambda pair: (-pair[1], pair[0]))
 
 

@@ -154,6 +154,10 @@ class Visit:
         self._ages.append((element, time_us))
         return element
 
+    async def present(self) -> None:
+        """Sends the page as far as it is. The rest follows once the browser shows it."""
+        await self._client.connected()
+
     def follow(self, reload: Callable[[], Awaitable[object]]) -> None:
         """Calls a function from now on whenever the mirror has new blocks or another state."""
         self._live.append(reload)

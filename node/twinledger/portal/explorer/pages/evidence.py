@@ -73,9 +73,9 @@ async def _open(visit: Visit, twin_id: str) -> None:
             if alarms:
                 with forms.form(submit_alarm):
                     _alarm_fields(alarms)
-                Tag("h2", "name", "Or all that happened in a period")
-            elements.note("One file for an outsider, with alarms, work orders and owners.")
-            with forms.form(submit):
+            other = "Or all that happened in a period"
+            with elements.details(other) if alarms else elements.line(), forms.form(submit):
+                elements.note("One file for an outsider, with alarms, work orders and owners.")
                 _fields(offered)
                 forms.decision("Show what it discloses")
             waiting = elements.line(classes="stack close")
@@ -152,8 +152,8 @@ def _disclosure(window: Dialog, case: Case) -> None:
         ("Left out", case.notes.left_out),
     ):
         if sentences:
-            Tag("h2", "name", title)
-            _sentences(sentences)
+            with elements.details(title, open=title == "Left out" or None):
+                _sentences(sentences)
 
 
 def _sentences(sentences: Sequence[str]) -> None:

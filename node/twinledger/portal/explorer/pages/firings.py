@@ -205,8 +205,7 @@ def _cause(firing: ExplainedFiring, *, linked: bool) -> None:
             elements.link(cause, f"/transactions/{firing.transaction_id.hex()}")
         else:
             elements.text(cause)
-        elements.text(f" by {words.authors(firing.authors)}, in " if firing.authors else " in ")
-        elements.block_link(firing.height)
+        elements.text(f" by {words.authors(firing.authors)}" if firing.authors else "")
 
 
 def last(view: View, rule: str, twin_id: str | None = None) -> ExplainedFiring | None:

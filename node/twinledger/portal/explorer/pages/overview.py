@@ -52,10 +52,12 @@ async def show(visit: Visit) -> None:
     with elements.card("What happened last", f"times in {viewer_zone.name()}"):
         recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
     await coverage.wait(visit.mirror, visit.identity)
+    await attention.reload()
+    await visit.present()
+    for reload in (inbox_link.reload, figures.reload, questions.reload, recent.reload):
+        await reload()
     for region in (attention, inbox_link, figures, recent):
-        await region.reload()
         visit.follow(region.keep_up)
-    await questions.reload()
 
 
 def _draw_attention(attention: _Attention) -> None:

@@ -2,7 +2,6 @@
 
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.roles import VOTERS
@@ -23,15 +22,11 @@ from twinledger.portal.explorer import (
     vocabulary,
     words,
 )
-from twinledger.portal.explorer.acting import advice
-from twinledger.portal.explorer.acting.confirmation import confirm
+from twinledger.portal.explorer.acting import advice, rule_terms
 from twinledger.portal.explorer.charts import TimeChart
-from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import episodes, firings, sentences
 from twinledger.portal.explorer.pages.chain import transaction_id_of
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.portal.signing.actions import agreements
-from twinledger.portal.web.principals import can_sign
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import check_rule
 from twinledger.twins.rules.expressions import RELATED
@@ -76,8 +71,7 @@ async def show_rules(visit: Visit) -> None:
     after = visit.parameter("after") or None
     frame.heading(
         "Rules",
-        "Checks and automations that every node runs, on the twins of the members that accepted"
-        " them. Access rules are on each twin's page.",
+        "What the ledger checks and does by itself, for the twins of those who accepted it.",
     )
     region = Region("rules", lambda: visit.ask(_rows, after), lambda each: _table(visit, each))
     await region.reload()
@@ -115,11 +109,7 @@ def _invitation() -> None:
             " derives one value from others. This one orders a service when a machine gets cold:"
         )
         listings.block(_EXAMPLE)
-        elements.line(
-            "An admin saves it as a file, adds it, and accepts it for the member's twins:"
-        )
-        Tag("pre", text=Step.ADD_RULE.command(rule_file="service.rule"))
-        Tag("pre", text=Step.ACCEPT_RULE.command(rule="service"))
+        elements.line("An admin or a developer of your company can add one.")
 
 
 def _in_force(rule: RuleSummary) -> RuleVersion:
@@ -165,24 +155,18 @@ def explanation_of(version: RuleVersion) -> tuple[str, ...]:
         return ()
 
 
-def text_and_sentences(version: RuleVersion, explanation: tuple[str, ...]) -> None:
-    """Adds a version's text, and below it the sentences of `explanation_of`."""
-    listings.block(version.text)
-    with Tag("ul"):
-        for sentence in explanation:
-            Tag("li", text=shortened(sentence, _SENTENCE_MAX))
-
-
 async def show_rule(visit: Visit) -> None:
     """Fills a rule's page. Parameters choose a `version`, and firings by `twin` or `cause`."""
     name = "{member}/{rule}".format_map(visit.request.path_params)
     rule, version, explanation = await visit.ask(_opening, name, visit.number("version"))
-    badges = _heading(rule, version)
+    with frame.heading(rule.name, above=frame.section("Rules")).badges:
+        badges = elements.line(classes="beside")
     after, wanted = visit.parameter("after") or None, _wanted(visit)
 
     def draw_standing(now: _Now) -> None:
         with badges.clear():
-            elements.badge(f"version {version.version:,}")
+            if now.rule.versions[1:]:
+                elements.badge(f"version {version.version:,}")
             if (state := now.version.state) != "active":
                 text = _standing(now.version) if state == "disabled" else "binds nobody"
                 elements.badge(text, "attention")
@@ -190,14 +174,19 @@ async def show_rule(visit: Visit) -> None:
             if now.may_accept and (reason := advice.why_no_buttons(visit)):
                 elements.note(f"Your company has not accepted this version. {reason}")
             elif now.may_accept:
-                accept_button(visit, version, explanation)
+                rule_terms.accept_button(visit, version, explanation)
         _about(now.version, now.subjects)
         _versions(visit, now.rule, now.version)
 
     with frame.columns() as (wide, narrow):
         with wide:
             with elements.card("What it does"), elements.line(classes="stack close"):
-                text_and_sentences(version, explanation)
+                if explanation and version.kind == "when":
+                    elements.line(shortened(explanation[1], _SENTENCE_MAX), "name")
+                elements.line(rule_terms.gist(version, explanation))
+                with elements.details("Its text and all its terms", open=not explanation or None):
+                    rule_terms.text_and_sentences(version, explanation)
+                    elements.note(_rights(rule, version))
                 if version.kind == "when":
                     with elements.line():
                         address = episodes.address(name, visit.twin())
@@ -217,17 +206,14 @@ async def show_rule(visit: Visit) -> None:
         visit.follow(region.keep_up)
 
 
-def _heading(rule: RuleSummary, version: RuleVersion) -> Tag:
-    """Adds the heading, and returns the box for its badges."""
-    rights = f"It reads and writes with the rights of an operator of {rule.member}."
-    if version.edition > 1:
-        verbs = "read, set and raise" if version.writes_without_grant else "read and raise"
-        rights = (
-            f"It may {verbs} what it names on the twins that it binds. For the rest it has"
-            f" the rights of an operator of {rule.member}."
-        )
-    with frame.heading(rule.name, rights, above=frame.section("Rules")).badges:
-        return elements.line(classes="beside")
+def _rights(rule: RuleSummary, version: RuleVersion) -> str:
+    if version.edition == 1:
+        return f"It reads and writes with the rights of an operator of {rule.member}."
+    verbs = "read, set and raise" if version.writes_without_grant else "read and raise"
+    return (
+        f"It may {verbs} what it names on the twins that it binds. For the rest it has"
+        f" the rights of an operator of {rule.member}."
+    )
 
 
 class _Now(NamedTuple):
@@ -251,29 +237,6 @@ def _may_accept(view: View, version: RuleVersion) -> bool:
     return is_offered and is_new and view.reader.role in VOTERS
 
 
-def accept_button(visit: Visit, version: RuleVersion, explanation: tuple[str, ...]) -> None:
-    """Adds Accept, if the mirror signs for this visit."""
-
-    def details() -> None:
-        terms = ["It binds your company's twins, in place of any other version of this rule."]
-        terms += ["It stays with a twin that gets a new owner."] * version.follows
-        if version.parties:
-            terms.append(f"You can end it only together with {phrases.listing(version.parties)}.")
-        if version.writes_without_grant:
-            terms.append("You grant it the writes that it names, and cannot revoke them.")
-        elements.line(" ".join(terms))
-        text_and_sentences(version, explanation)
-
-    async def accept() -> None:
-        action = agreements.accept_rule(version.id, grant_writes=version.writes_without_grant)
-        title = f"Accept the rule {version.id}?"
-        await confirm(visit, title, action, verb="Accept", details=details)
-
-    if can_sign(visit.request):
-        with elements.line(classes="beside"):
-            elements.button("Accept…", accept, "button primary")
-
-
 def _wanted(visit: Visit) -> dict[str, Any]:
     """Returns the arguments of `causes.firings`. Parts are listed only if they are asked for."""
     cause_id = transaction_id_of(visit.parameter("cause")) or None
@@ -288,7 +251,7 @@ def _wanted(visit: Visit) -> dict[str, Any]:
 
 
 def _about(version: RuleVersion, subjects: _Subjects) -> None:
-    with elements.card("This version"):
+    with elements.card("Terms"):
         with elements.fact("applies to"):
             _scope(version, subjects)
         elements.facts(

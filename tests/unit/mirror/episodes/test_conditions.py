@@ -1,0 +1,169 @@
+"""Which twins need attention, and what the lack of an alarm says about the others."""
+
+import pytest
+
+from tests.support.execution.chain import UTILITY
+from tests.support.execution.legs import handing
+from tests.support.execution.ruling import MODEL
+from tests.support.mirror.episodes import WARM, at
+from tests.unit.mirror.episodes.test_lists import GUEST, ask, let_guest_read, spell
+from twinledger.client import operations as op
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.alarms import conditions, silences
+from twinledger.mirror.alarms.conditions import Calm
+from twinledger.mirror.reading.filtering.filters import parse_search
+from twinledger.portal.explorer import conditions as wording
+from twinledger.portal.explorer.pages import twin_table
+
+NOW = 3 * 24 * 60 + 30
+"""The minute at which the chain begins."""
+QUARANTINE = f'{WARM} set quality = "quarantined"'
+RECENT = [(NOW - it, 4.0) for it in (20, 10, 0)]
+
+
+def condition(box, twin_id="box", **options):
+    return ask(box, conditions.of_twins, [twin_id], **options)[twin_id]
+
+
+def troubled(box, search="", **options):
+    return ask(box, conditions.troubled, parse_search(search), **options).twin_ids
+
+
+def words_of(box, **options):
+    it = ask(box, wording.of_twins, ["box"], **options)["box"]
+    return [wording.headline(it), *wording.causes(it)]
+
+
+def test_a_twin_is_clear_only_if_a_rule_watches_recent_readings(box):
+    assert condition(box).calm is Calm.UNWATCHED
+    assert not ask(box, silences.outlook).has_rules
+    box.adopt()
+    assert condition(box).calm is Calm.EMPTY
+    assert ask(box, silences.outlook).silent == ["box"]
+    box.send([(0, 4.0), (10, 4.0)])
+    assert (condition(box).calm, condition(box).silence.since_us) == (Calm.STALE, at(10))
+    assert ask(box, silences.outlook).silent == ["box"]
+    box.send(RECENT)
+    assert (condition(box).calm, condition(box).is_troubled) == (Calm.CLEAR, False)
+    assert ask(box, silences.outlook) == (True, True, True, [])
+
+
+def test_fresh_readings_of_another_series_do_not_hide_a_stale_watched_one(public):
+    public.adopt()
+    public.send([(0, 4.0), (10, 4.0)])
+    public.send(RECENT, series="speed")
+    assert condition(public).silence == ("telemetry/heat", at(10))
+
+
+@pytest.mark.parametrize(("days", "silent"), [(3, []), (6, ["box"])])
+def test_a_single_reading_is_stale_after_five_days(public, days, silent):
+    public.adopt()
+    public.send([(NOW - days * 24 * 60, 4.0)])
+    assert ask(public, silences.outlook).silent == silent
+
+
+def test_readings_that_wait_for_their_check_are_not_called_clear(public):
+    public.adopt()
+    public.send(RECENT)
+    assert condition(public, settles=False).calm is Calm.NOT_CHECKED
+    assert ask(public, conditions.troubled, settles=False).doubts
+
+
+@pytest.mark.parametrize(
+    ("paths", "calm"), [(["telemetry"], Calm.HIDDEN), (["event"], Calm.NOT_CHECKED)]
+)
+def test_a_reader_without_the_alarms_or_the_readings_is_not_told_that_all_is_well(
+    public, paths, calm
+):
+    public.adopt()
+    public.send([(0, 4.0), (10, 4.0)])
+    let_guest_read(public, *paths)
+    assert condition(public, identity=GUEST).calm is calm
+    assert bool(condition(public, identity=GUEST).silence) == (paths == ["telemetry"])
+    assert not ask(public, silences.outlook, identity=GUEST).sees_all
+
+
+def test_a_hidden_alarm_or_mark_changes_nothing_that_its_reader_gets(box):
+    box.adopt(WARM if box.is_private else QUARANTINE)
+    box.send(RECENT[:1])
+    let_guest_read(box, "reported/name")
+    before = words_of(box, identity=GUEST), troubled(box, identity=GUEST)
+    box.send(spell(NOW - 19, 15))
+    assert troubled(box) == ["box"]
+    assert (words_of(box, identity=GUEST), troubled(box, identity=GUEST)) == before
+    assert before == (["Alarms hidden"], [])
+
+
+def test_a_mark_outlasts_its_alarm_until_somebody_changes_it(public):
+    public.adopt(QUARANTINE)
+    public.send(spell(NOW - 30, 20))
+    headline, cause = words_of(public)
+    assert headline == "Quality: quarantined · Alarm: warm"
+    assert cause.startswith("Heat above 8 for 20 minutes from ")
+    assert cause.endswith(", at worst 12 (it has ended).")
+    public.run(op.close_alarm("box", "warm", condition(public).alarms[0].newest.version))
+    assert (words_of(public)[0], troubled(public)) == ("Quality: quarantined", ["box"])
+    public.run(op.update_twin("box", set={"quality": "released"}))
+    assert (words_of(public), troubled(public)) == (["No open alarm"], [])
+
+
+def test_a_value_that_a_rule_sets_without_an_alarm_or_computes_is_no_mark(public):
+    public.adopt('when telemetry.heat > 8 then set mode = "cooling"', name="quiet")
+    public.adopt("when telemetry.heat > 8 then raise warm set worst = telemetry.heat")
+    public.send(spell(NOW - 3, 2))
+    assert (condition(public).marks, len(condition(public).alarms)) == ((), 1)
+
+
+def test_a_thing_that_is_reported_lost_needs_attention_until_it_is_handed_on(public):
+    def hand(receiver, minute):
+        operation, by = handing(public.chain, receiver, at(minute), "box")
+        public.run(operation, by=by)
+
+    hand("maker", 0)
+    public.run(op.report_custody("box", "maker", "not on the truck", lost=True))
+    assert (troubled(public), words_of(public)[0]) == (["box"], "Reported lost")
+    hand("utility", NOW)
+    assert (troubled(public), condition(public).is_troubled) == ([], False)
+
+
+def test_an_alarm_that_goes_on_comes_first_and_a_filter_applies_to_any_value(box):
+    box.adopt()
+    box.run(*(op.create_twin(it, model=MODEL, set={"lot": it}) for it in ("a", "b")))
+    box.send(spell(0, 20)[:-1], twin_id="a")
+    box.send(spell(0, 20), twin_id="b")
+    assert troubled(box) == ["a", "b"]
+    assert (troubled(box, "lot=b"), troubled(box, "lot=c")) == (["b"], [])
+
+
+@pytest.mark.parametrize("alarmed", [0, 3, 25, 27, 55])
+def test_the_pages_of_the_list_have_each_twin_once_and_the_troubled_ones_first(public, alarmed):
+    every = [f"t{it:02}" for it in range(55)]
+    first = every[len(every) - alarmed :]
+    public.run(*map(op.create_twin, every), *(op.raise_event(it, "leak") for it in first))
+    query, listed = twin_table.Query([], twin_table.BY_CONDITION, [], False, None), []
+    while query.after or not listed:
+        page = ask(public, twin_table.load, query, identity=UTILITY.identity).page
+        listed += [it.id for it in page.items]
+        query = query._replace(after=page.next)
+    assert sorted(listed[:alarmed]) == first
+    assert listed[alarmed:] == ["box", *every[: len(every) - alarmed]]
+
+
+def test_the_list_refuses_a_cursor_of_another_order(public):
+    with pytest.raises(LedgerError) as refusal:
+        ask(public, twin_table.load, twin_table.Query([], twin_table.BY_CONDITION, [], False, "²"))
+    assert refusal.value.code is Code.BAD_CURSOR
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("telemetry.heat > 8 || telemetry.heat < 2", "Heat above 8 or heat below 2 "),
+        ("telemetry.heat > 8 && (telemetry.heat < 20 || telemetry.heat > 30)", "Warm "),
+        ("telemetry.heat * 2 > 8", "Warm "),
+    ],
+)
+def test_a_cause_is_worded_only_if_that_cannot_mislead(public, text, expected):
+    public.adopt(f"when {text} then raise warm")
+    public.send(spell(NOW - 3, 2))
+    assert words_of(public)[1].startswith(expected)
