@@ -287,8 +287,9 @@ def test_verdict_answer_and_chart_are_on_the_first_screen_and_the_rest_is_folded
 
 
 def test_a_caveat_about_this_very_case_is_not_folded(shared):
-    shared.check(next(each for each in dispute_files() if each.name == "dated back"))
-    assert "recorded LATER" in shared.page.inner_text("#caveats")
+    shared.check(dispute().file("fair case", fair_case()))
+    assert "1 sample was CORRECTED" in shared.page.inner_text("#caveats")
+    assert "recorded LATER" in shared.page.inner_text("#timeline")
     assert not shared.page.is_visible("#overview p")
 
 
@@ -371,6 +372,7 @@ def test_a_history_has_its_alarm_and_its_incident_with_both_times(shared):
         r'2 1 March 2026 00:50:00 UTC Reading: .* "fire" .* 29 minutes after the alarm',
         incident,
     )
+    assert shared.on_first_screen("#alarms") == ["Alarms in this file: hot."]
     assert shared.texts("#chart .large .flag") == ["1", "2"]
     assert 'set pump\'s status to "failed"' in shared.texts("#timeline .value")[0]
     assert shared.texts("#identity code") == [file.chain_id.hex(), sha256(file.raw).hexdigest()]

@@ -51,7 +51,8 @@ def test_every_template_uses_only_what_is_defined_also_in_its_rare_branches():
 
 def test_every_template_that_a_program_names_exists():
     sources = [*(ROOT / "node/twinledger").rglob("*.py"), *TYPESCRIPT.rglob("*.ts")]
-    texts = [text for path in sources if "catalogue" in (text := path.read_text("utf-8"))]
+    imports = re.compile(r"wording\.catalogue|/catalogue\.js")
+    texts = [text for path in sources if imports.search(text := path.read_text("utf-8"))]
     named = set(re.findall(r"""\b(?:say|sentences)\(\s*f?["'`](\w+)""", "".join(texts)))
     assert len(named) > 30
     assert [each for each in named if not family(each)] == []

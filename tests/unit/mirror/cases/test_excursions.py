@@ -342,7 +342,7 @@ def test_no_excursion_is_claimed_only_from_the_first_reading(trips, answer):
     warm_us = range(at("09:14"), at("10:14"))
     trips.record(trips.carried("sparse"), [(us, 12 if us in warm_us else 5) for us in times_us])
     text = answer(trips.evidence("sparse", at("10:00"), at("12:00")))
-    assert "had no excursion from 10:14 on" in text
+    assert "had no excursion from 10:14 to 12:00 UTC on 2 November 2026, in" in text
     assert text.endswith("NOT shown: the 14 minutes before the first reading.")
     assert answer(trips.evidence("sparse", at("15:00"), at("16:00"))).startswith(
         "The file has NO reading of sparse's temperature from 15:00"

@@ -1,6 +1,7 @@
 /** Draws a verdict. It reads nothing but the verdict, so all that it shows was verified. */
 
 import { grouped } from "../wording/formats.js";
+import { name, some } from "../wording/phrases.js";
 import { chart } from "./chart.js";
 import { bullets, html, sentence } from "./dom.js";
 import type { Refusal, Report, Verdict } from "./report.js";
@@ -54,13 +55,18 @@ function proven(report: Report): HTMLElement[] {
 }
 
 /** Each sentence has a line of its own, so that the one which names a company stands out. */
-function answer({ overview: [text = ""], hasAlarm }: Report, figure?: HTMLElement): HTMLElement {
+function answer(report: Report, figure?: HTMLElement): HTMLElement {
+  const [text = ""] = report.overview;
+  // The first sentence of evidence names its alarms itself; that of a history does not.
+  const alarms = report.caveats ? [] : report.timeline.filter(({ kind }) => kind === "alarm");
+  const named = some([...new Set(alarms.map((each) => name(each.name)))]);
   // A full stop in a signer's own text ends no line.
   const lines = text.match(/(?:"[^"]*"|[^"])+?(?:\. |$)/g) ?? [text];
   return html(
     "section",
-    { id: "answer", class: hasAlarm ? "sheet alarmed" : "sheet" },
+    { id: "answer", class: report.hasAlarm ? "sheet alarmed" : "sheet" },
     html("p", {}, ...lines.map((each) => html("span", {}, ...sentence(each)))),
+    named !== "" && html("b", { id: "alarms" }, ...sentence(`Alarms in this file: ${named}.`)),
     figure && html("div", { id: "chart" }, figure),
   );
 }

@@ -11,7 +11,7 @@ import { isCaveat, isRejection } from "../wording/overviews.js";
 import { name } from "../wording/phrases.js";
 import { courseOf } from "./course.js";
 import { tripOf } from "./excursion.js";
-import { type Request, signedBy, subjectOf, type Verdict } from "./report.js";
+import { type Entry, type Request, signedBy, subjectOf, type Verdict } from "./report.js";
 
 /** A browser holds the whole file in memory. The command reads it in pieces. */
 const ATTACHED_BYTES_MAX = 1 << 30;
@@ -72,7 +72,7 @@ async function judge(request: Request): Promise<Verdict> {
       trip,
       hasAlarm:
         hasRaised || hasRejection || !!trip?.excursions.length || claim.kind === "false_seal",
-      caveats: isEvidence ? description.overview.slice(1).filter(isCaveat) : null,
+      caveats: isEvidence ? caveatsOf(description.overview, course.timeline) : null,
       signedBy: signedBy(proven),
       subject: verified.kind === "erasure" ? name(verified.id) : subjectOf(proven),
       isErasure: verified.kind === "erasure",
@@ -86,6 +86,12 @@ async function judge(request: Request): Promise<Verdict> {
     const advice = ADVICE[error.code] ?? ASK_AGAIN;
     return { kind: "refused", summary, error: legible(error.summary), advice, hashes };
   }
+}
+
+/** Returns the warnings after the answer, except those that the timeline lists unfolded. */
+function caveatsOf([, ...rest]: readonly string[], timeline: readonly Entry[]): string[] {
+  const listed = timeline.filter(({ kind }) => kind !== "other");
+  return rest.filter((each) => isCaveat(each) && !listed.some(({ text }) => each.includes(text)));
 }
 
 /** By default it reads one byte past the limit of a proof, which is enough to refuse it. */

@@ -71,7 +71,8 @@ function warningsIn(sentence: string): string[] {
 /** Returns whether a sentence warns. Capitals mark that; a name in capitals only adds one. */
 export function isCaveat(sentence: string): boolean {
   const ownWords = sentence.replace(/"[^"]*"|UTC/g, "");
-  return /\b[A-Z]{3,}\b/.test(ownWords) || warningsIn(sentence).length > 0;
+  const patterns = ["\\b[A-Z]{3,}\\b", ...sentences("quiet_warnings")];
+  return new RegExp(patterns.join("|")).test(ownWords) || warningsIn(sentence).length > 0;
 }
 
 /** Returns whether a sentence says that the ledger rejected a request. */

@@ -134,7 +134,9 @@ function take(code: Code, tokens: string[]): Json {
     return tokens.pop() === "]" ? items : objectOf(code, items);
   }
   if (/^-?\d+$/.test(token)) {
-    return token.length > DIGITS_MAX ? fail(code, "the file is not JSON: a number is too long") : BigInt(token);
+    return token.length > DIGITS_MAX
+      ? fail(code, "the file is not JSON: a number is too long")
+      : BigInt(token);
   }
   const value: Json = JSON.parse(token);
   const isBroken = typeof value === "string" && hasLoneSurrogate(value);
