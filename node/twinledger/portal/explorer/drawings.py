@@ -59,7 +59,10 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
 def with_backdrop(drawing: Drawing, chart: Chart, backdrop: Backdrop, model: Vocabulary) -> Drawing:
     """Returns a drawing with limits, episodes and custody. Codes have no limits."""
     spells = [it for page in backdrop.episodes.values() for it in page.items if not it.not_checked]
-    spans = [(it.is_too_short, Span(it.start_us, it.end_us or INT_MAX)) for it in spells]
+    last_us = drawing.runs[-1][-1].time_us  # a band ends where its last bucket begins
+    spans = [
+        (it.is_too_short, Span(min(it.start_us, last_us), it.end_us or INT_MAX)) for it in spells
+    ]
     limits = [] if drawing.names else backdrop.limits
     return drawing._replace(
         limits=[

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.alarms.answers import Spell
+from twinledger.mirror.alarms.backdrops import Backdrop
 from twinledger.mirror.reading.answers import Bucket, Chart, Page
 from twinledger.mirror.reading.series.plots import Plot, Reading
 from twinledger.portal.explorer import drawings
@@ -79,6 +80,12 @@ def test_a_chart_opens_around_an_alarm_that_is_too_old_and_short_to_be_seen() ->
     assert around(spell, 20 * DAY_US) == (DAY_US - 3 * HOUR_US, DAY_US + 4 * HOUR_US)
     assert around(spell, DAY_US + 23 * HOUR_US) is None
     assert around(Spell(DAY_US, None), 20 * DAY_US) is None
+
+
+def test_an_episode_in_the_last_bucket_of_a_band_is_drawn() -> None:
+    backdrop = Backdrop((), {"maker/cold": Page((Spell(HOUR_US, DAY_US),), None, 1)}, ())
+    drawing = drawings.with_backdrop(drawings.of_plot(Plot(CHART), PLAIN), CHART, backdrop, PLAIN)
+    assert drawing.episodes == [(0, DAY_US, "")]
 
 
 def test_a_time_that_was_not_checked_never_reads_as_no_episode() -> None:
