@@ -352,7 +352,8 @@ def run(world: World, folder: Path, *words: object) -> Result:
 
 def test_the_command_says_what_it_wrote_and_left_out(world: World, tmp_path: Path) -> None:
     world.ask(lambda ledger: ledger.rules.add('rule r for twin "elsewhere" require a < 1'))
-    text = run(world, tmp_path, path := tmp_path / "site.zip", "--prefix", "site-").stdout
+    options = "--prefix", "site-", "--explain"
+    text = run(world, tmp_path, path := tmp_path / "site.zip", *options).stdout
     assert f"Wrote {path}: 2 models, 4 twins, 2 relationships\n" in text
     assert "  samples: 7 (add --samples to export them)" in text
     assert "  rules that act by themselves: 1 " in text

@@ -101,6 +101,7 @@ def test_the_front_page_works_in_order_once_the_environment_is_built(tmp_path: P
     with terminal_in(tmp_path, installed=False) as terminal:
         terminal.type(block for block in blocks_of(FRONT_PAGE) if block.section not in omitted)
         assert NodeProcess(tmp_path / "plant").pid is None
+        assert terminal.warnings == []
     if not has_grpcurl:
         pytest.skip("grpcurl is not installed, so its section was left out; conda-forge has it")
 
@@ -114,6 +115,7 @@ def test_a_page_that_begins_with_a_clone_works_without_the_program(
         pytest.skip("grpcurl is not installed; conda-forge has it")
     with terminal_in(tmp_path, installed=False) as terminal:
         terminal.type(blocks_of(page))
+        assert page != FRONT_PAGE or terminal.warnings == []  # it begins with the quickstart
 
 
 @pytest.mark.timeout(1800)
@@ -132,6 +134,8 @@ def test_a_page_works_in_an_empty_folder(page: Path, tmp_path: Path) -> None:
         require_programs("ssh-agent", "softhsm2-util", "pkcs11-tool")
     with terminal_in(tmp_path) as terminal:
         terminal.type(blocks)
+        if page in FIRST_READ or page.parent.name == "stories":
+            assert terminal.warnings == []
         if any(block.section == PRACTICE for block in blocks):
             # A page repairs whatever it breaks: all nodes are up and agree.
             asyncio.run(same_head(Layout.load(tmp_path / "D")))

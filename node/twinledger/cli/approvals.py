@@ -290,8 +290,11 @@ def _print_question(
     *,
     full: bool,
 ) -> None:
-    """Prints who asks for what and why, and what it would change."""
-    if full or explains():
+    """Prints who asks for what and why, and what it would change; all of it after an objection."""
+    has_remarks = any(
+        it.answer and (it.answer.reason or not it.answer.approves) for it in approval.seats
+    )
+    if full or has_remarks or explains():
         _print_approval(approval, preview, rules, full=full)
         return
     click.echo(f"{printable(approval.asker)} asks ({legible_quote(approval.reason)}) to:")

@@ -224,7 +224,7 @@ def test_a_private_value_is_shared_unshared_and_erased_as_advised(
     assert "4200" in user.type("twin", "get", "offer-1", *at, "--as", "maintenance/admin")
     user.follow(Step.GRANT_ACCESS, output)
     output = user.follow(Step.UNSHARE_CONTENT, refusal, **chosen)
-    assert "cannot be taken back" in output
+    assert ("Warning" in output, "--explain" in output) == (False, True)
     assert "destroyed" in user.follow(Step.AWAIT_CONTENT, output)
     output = user.fail("PROPERTY_IS_PRIVATE", "twin", "set", "offer-1", "--delete", "price", *at)
     assert "Erased price." in user.follow(Step.ERASE_CONTENT, output, answer="y\n")

@@ -74,8 +74,8 @@ def test_under_protocol_1_the_second_edition_is_refused_with_the_next_step(world
 
 def test_under_protocol_2_a_text_without_an_edition_gets_the_second(world: World):
     text = OLD.replace("rule old", "rule new")
-    assert "is of edition 2" in world.type("check", text)
-    assert "is of edition 2" in world.type("add", text)
+    assert "is of edition 2" in world.type("check", text, "--explain")
+    assert "is of edition 2" in world.type("add", text, "--explain")
     assert "edition 2" in world.ledger.rules.get("new").text
     again = json.loads(world.type("add", text, "--json"))
     assert (again["id"], again["added"]) == ("utility/new@1", False)
@@ -85,7 +85,8 @@ def test_under_protocol_2_a_text_without_an_edition_gets_the_second(world: World
 
 
 def test_a_text_that_release_1_0_read_otherwise_is_told_how_to_keep_that_meaning(world: World):
-    assert 'write "edition 1"' in world.type("add", OLD.replace("rule old", "rule same"))
+    same = OLD.replace("rule old", "rule same")
+    assert 'write "edition 1"' in world.type("add", same, "--explain")
     assert "edition 1" not in " ".join(world.ledger.rules.check(SILENT).notes)
 
 

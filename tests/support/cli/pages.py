@@ -166,6 +166,8 @@ class Terminal:
     def __init__(self, shell: "subprocess.Popen[str]", scratch: Path, shares_ports: bool) -> None:
         self.printed = ""
         """The output of the last block."""
+        self.warnings: list[str] = []
+        """The warnings that any block has printed."""
         self._shares_ports = shares_ports
         self._shell = shell
         self._scratch = scratch
@@ -181,6 +183,7 @@ class Terminal:
                 )
             elif block.language not in SKIPPED:
                 self.printed = self._run(block)
+                self.warnings += re.findall(r"(?m)^.*Warning: .*", self.printed)
 
     def _run(self, block: Block) -> str:
         assert self._shell.stdin

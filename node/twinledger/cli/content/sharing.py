@@ -15,7 +15,7 @@ from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import rules_consent_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import confirm, print_sentence
+from twinledger.cli.shell.output import confirm, leave_to_explain, print_sentence
 from twinledger.client import (
     Ledger,
     Operation,
@@ -114,6 +114,7 @@ def unshare(
 
     result = connection.run(work)
     notes = [f"To see who has confirmed: {_await_step(name)}"]
+    leave_to_explain(lambda finding: finding == _NOT_TAKEN_BACK)
     print_result(result, findings("STILL_STORED", [_NOT_TAKEN_BACK], twin=twin_id), notes=notes)
 
 

@@ -9,6 +9,7 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
     print_json,
+    print_notes,
     progress_bar,
     time_text,
     wants_json,
@@ -58,6 +59,7 @@ def export(path: Path, connection: Connection, **choices: Any) -> None:
         print_json(record_to_json(result, provenance=PROVENANCE, **warnings_json([])))
     else:
         click.echo("\n".join(_summary(result)))
+        print_notes(PROVENANCE)
 
 
 def _summary(result: Export) -> list[str]:
@@ -77,4 +79,4 @@ def _summary(result: Export) -> list[str]:
     ]
     if result.left_out:
         lines += ["", "Left out:", *[f"  {each}" for each in result.left_out]]
-    return [*lines, "", PROVENANCE]
+    return lines

@@ -38,7 +38,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.internal.connection import warn
-from twinledger.client.internal.governing import commitments, mechanics, obligations, rule_addition
+from twinledger.client.internal.governing import commitments, rule_addition
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
@@ -47,6 +47,7 @@ from twinledger.twins.rules.records import require_offered
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 _UNCHANGED: Final = "Nothing was changed."
+_TERM_WORDS: Final = ("follows ", "ends ", "protects ", "writes ")
 
 
 @exampled_command(
@@ -106,15 +107,16 @@ def add(
 def _print_added(outcome: AddedRule, advice: str, connection: Connection, dry_run: bool) -> None:
     checked = outcome.checked
     if not outcome.added:
-        click.echo(f"{outcome.id} is on the ledger already, with the same content.")
+        text = f"{outcome.id} is on the ledger already, with the same content."
+        click.echo("\n".join([text, *checked.notes]))
     else:
         click.echo(f"{'Would add' if dry_run else 'Added'} {outcome.id}.")
-    print_notes(*checked.notes)
+        print_notes(*checked.notes)
     if outcome.accepted:
         _print_binding(outcome.id, checked.definition, connection, dry_run)
-        for each in obligations(checked.definition, _member(connection)):
-            click.echo(each)
-        print_notes(*mechanics(checked.definition))
+        if terms := [it for it in checked.text.splitlines() if it.startswith(_TERM_WORDS)]:
+            click.echo(f"Its terms: {'; '.join(terms)}.")
+        print_notes(*commitments(checked.definition, _member(connection)))
     if outcome.offered_to or (outcome.offered_to == () and (not outcome.accepted or explains())):
         click.echo(_offer_text(outcome.offered_to, _member(connection)))
     if advice and not dry_run:

@@ -12,7 +12,7 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, print_table, wants_json
+from twinledger.cli.shell.output import explains, print_json, print_notes, print_table, wants_json
 from twinledger.client import InvalidDocuments
 from twinledger.client.internal.governing import read_rule_file
 from twinledger.client.internal.writing import read_documents
@@ -60,9 +60,9 @@ twinledger rule check service.rule --models machine.json
 def check(file: Path, connection: Connection) -> None:
     """Checks a rule against its model, and explains what it would do. Changes nothing.
 
-    It prints the rule as the ledger would show it, and the type of each value. A text that names
-    no edition gets the newest that the ledger has; without a ledger, the oldest that fits it.
-    Exits 1 if there are problems.
+    It prints the rule as the ledger would show it; with --explain, also the type of each value. A
+    text that names no edition gets the newest that the ledger has; without a ledger, the oldest
+    that fits it. Exits 1 if there are problems.
     """
     _print_checked(connection.run(lambda ledger: ledger.rules.check(file)), file)
     if not wants_json():
@@ -88,9 +88,9 @@ def _print_checked(checked: Checked, file: Path) -> None:
     if wants_json():
         print_json(checked_json(checked))
         return
-    sentences = [*checked.notes, *checked.explanation]
-    click.echo("\n".join([checked.text, "", *sentences, ""]))
-    if checked.types:
+    click.echo("\n".join([checked.text, "", *checked.explanation, ""]))
+    print_notes(*checked.notes)
+    if checked.types and explains():
         print_table(("VALUE", "TYPE"), checked.types)
         click.echo()
     print_rule_warnings(checked, file)

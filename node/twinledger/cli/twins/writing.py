@@ -42,7 +42,7 @@ from twinledger.client import (
 )
 from twinledger.client.internal import writing
 from twinledger.client.internal.writing import consenting, planner_of, writer_of
-from twinledger.inputs.findings import Finding
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.fitting import Slot
 from twinledger.inputs.values import read_sample
 from twinledger.ledger.deferred import deferred
@@ -99,8 +99,8 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
             warnings.extend(await _unknown_member_warnings(ledger, operation))
             return await submit_or_simulate(ledger, [operation], dry_run=dry_run)
 
-        notes = fleet_notes(operation)  # a dry run prints warnings only
-        warnings += notes if dry_run else []
+        notes = fleet_notes(operation)  # a dry run prints findings only
+        warnings += [Finding("FLEET_SCOPE", it, Weight.NOTE) for it in notes if dry_run]
         print_result(connection.run(send), warnings, notes=notes)
 
     return submit
