@@ -42,11 +42,11 @@ RULES = {
     "over": "when telemetry.t > related(feeds).most then raise over",
 }
 PAGES = {
-    "/": "7 open alarms",
+    "/": "3 twins need attention",
     "/alarms?name=rule-failed": "The rule utility/recall has skipped related twins",
     "/alarms": f"{MARKUP} ({MARKUP})",
     "/alarms?name=rule-unrelated": "was removed through which the rule utility/limit",
-    "/alarms?twin=lot&name=warm": "lot: warm (9.5)",
+    "/alarms?twin=lot&name=warm": "Utility has it now.",
     "/alarms?show=closed": f"“{MARKUP} sealed”",
     "/alarms?name=wram": "No event that you may read is named",
     "/twins/lot": "Finished: 2 of 3, 1 refused",

@@ -96,7 +96,7 @@ def test_a_click_signs_only_its_own_draft_and_only_once(mirror, person, tab: Pag
     twin_id = leaking(mirror)
     tab.set_viewport_size(PHONE)
     log_in(tab, mirror, person)
-    expect(tab.get_by_role("navigation").get_by_role("link", name="Inbox")).to_have_text("Inbox1")
+    expect(tab.get_by_label("Sections").get_by_role("link", name="Inbox")).to_have_text("Inbox1")
 
     draft_closing(tab, twin_id, "cancelled")
     cancelled = held_back_click(tab, "Close the alarm")

@@ -138,6 +138,7 @@ def test_without_javascript_only_verify_is_missing(site: Site, chromium: Browser
         page.goto(site.url("pack-7"))
         assert page.title().startswith("Batterie, Gesundheitszustand 83.3 %, Rückruf: no")
         expect(page.get_by_role("button")).to_have_count(0)
+        page.get_by_text("Check it without this site").click()
         with page.expect_download() as download:
             page.get_by_role("link", name="the proof").click()
         assert download.value.suggested_filename == "pack-7.proof"

@@ -340,8 +340,10 @@ def _marks(rule: Definition) -> set[str]:
 
 def _is_among(value: CanonicalValue, texts: list[str]) -> bool:
     """Returns whether a value is one of some that were typed: `ok`, `false`, `0` or `0.0`."""
-    own = value if isinstance(value, str) else json.dumps(value_to_json(value)).removesuffix(".0")
-    return any(own in (each, each.removesuffix(".0")) for each in texts)
+    if isinstance(value, str):
+        return value in texts
+    own = json.dumps(value_to_json(value))
+    return own.removesuffix(".0") in (each.removesuffix(".0") for each in texts)
 
 
 def _row_bytes(key: str) -> int:
