@@ -96,7 +96,8 @@ def _proven(visit: Visit, claim: Claim, checked: Checked) -> None:
             elements.text(after)
     main, signed, *_ = proven.overview
     # Only the proof's own sentence has a name's escape, which tells look-alikes apart.
-    is_enough = not checked.gap and without_escapes(main) == main and not proven.overview[2:]
+    is_whole = claim.stressed and not (checked.gap or proven.overview[2:])
+    is_enough = is_whole and without_escapes(main) == main
     for sentence in [signed] if is_enough else proven.overview:
         Tag("p", "exact", sentence)
     if checked.remark:

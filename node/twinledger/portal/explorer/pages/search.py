@@ -9,7 +9,8 @@ from twinledger.ledger.escapes import escape_twin_id
 from twinledger.mirror.reading import consortium, facets, rules, twins
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.view import View
-from twinledger.portal.explorer import elements, frame, vocabulary, words
+from twinledger.portal.explorer import conditions, elements, frame, words
+from twinledger.portal.explorer.conditions import Described
 from twinledger.portal.explorer.visit import Visit
 
 _LISTED_MAX: Final = 12
@@ -21,7 +22,7 @@ class _Hit(NamedTuple):
     title: str
     kind: str
     href: str
-    retired: bool = False
+    condition: Described | None = None
 
 
 def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
@@ -56,17 +57,17 @@ def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
         if (twin_id := escape_twin_id(text)) != text:
             twin = view.twin(twin_id)
             kind = words.kind(twin.model, twin.owner)
-            return [*hits, _Hit(twin_id, kind, f"/twins/{twin_id}", twin.retired)], ()
+            condition = conditions.of_twins(view, [twin_id])[twin_id]
+            return [*hits, _Hit(twin_id, kind, f"/twins/{twin_id}", condition)], ()
     where = filters.parse_search(text)
     page = twins.page(view, where, limit=_LISTED_MAX)
     listed = {each.id: each for each in page.items}
     if page.next and where.words:  # a twin must not be lost among those that mention it
         by_id = replace(where, name_parts=where.name_parts + where.words, words=())
         listed = {each.id: each for each in twins.following(view, by_id, "", _LISTED_MAX)} | listed
-    kinds = vocabulary.kinds(view, (each.model for each in listed.values()))
     hits += [
-        _Hit(each.id, words.kind(kinds[each.model], each.owner), f"/twins/{each.id}", each.retired)
-        for each in [*listed.values()][:_LISTED_MAX]
+        _Hit(twin_id, words.kind(it.model.kind, it.condition.owner), f"/twins/{twin_id}", it)
+        for twin_id, it in conditions.of_twins(view, [*listed][:_LISTED_MAX]).items()
     ]
     if page.next:
         hits.append(_Hit("All twins that match", "", elements.address("/twins", {"q": text})))
@@ -91,7 +92,7 @@ async def show(visit: Visit) -> None:
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
                     elements.link(hit.title, hit.href, "name")
-                    if hit.retired:
+                    if hit.condition:
                         elements.text(" ")
-                        elements.retired_mark()
+                        conditions.mark(hit.condition)
                 elements.note(hit.kind)

@@ -36,6 +36,7 @@ from twinledger.portal.explorer.pages import (
     twin_predictions,
 )
 from twinledger.portal.explorer.pages.acting import alarms, approvals, binding, custody, work_orders
+from twinledger.portal.explorer.pages.map import route_card
 from twinledger.portal.explorer.pages.twin_charts import ValueChart
 from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
@@ -220,6 +221,7 @@ class _TwinPage:
                 history_card.move(wide)
             with narrow:
                 self.notices.append(custody.Card(visit, self._id, "stack").region)
+                self.notices.append(route_card(visit, self._id))
                 _proofs_card(visit, newest)
                 draw_rules = partial(binding.twin_cards, visit, self._id)
                 self._rules = Region("its rules", self._load_rules, draw_rules)
