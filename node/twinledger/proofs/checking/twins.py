@@ -26,7 +26,6 @@ from twinledger.proofs.claims import (
     TwinClaim,
     TwinProof,
 )
-from twinledger.proofs.wording.shapes import of_property, twin_leaves
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
@@ -34,8 +33,10 @@ from twinledger.twins.tree_proof import verify_leaf, verify_leaves, verify_no_le
 
 if TYPE_CHECKING:
     from twinledger.proofs.checking import openings
+    from twinledger.proofs.wording import shapes
 else:
     openings = deferred("twinledger.proofs.checking.openings")
+    shapes = deferred("twinledger.proofs.wording.shapes")
 
 
 def check_head(claim: HeadClaim, head: Checkpoint) -> CheckedClaim:
@@ -57,7 +58,7 @@ def check_twin(claim: TwinClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of a whole twin."""
     header, twin, content = whole_twin(claim.id, claim.twin, claim.leaves, head)
     whole = {**twin_facts(twin), **content}
-    return checked_claim("twin", header, {"twin": whole}, **twin_leaves(whole))
+    return checked_claim("twin", header, {"twin": whole}, **shapes.twin_leaves(whole))
 
 
 def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
@@ -76,7 +77,7 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
     facts = {"twin": twin_facts(twin), "key": claim.key.decode("ascii"), "leaf": leaf}
     if claim.opening:
         facts["opening"] = openings.checked_opening(claim, head)
-    return checked_claim("property", header, facts, **of_property(facts))
+    return checked_claim("property", header, facts, **shapes.of_property(facts))
 
 
 def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:

@@ -7,9 +7,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
-from twinledger.ledger.errors import invariant
+from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.proofs.wording import functions
 from twinledger.proofs.wording.templates import Tree, parse, read_sources
+from twinledger.v1.operation_pb2 import Operation
 
 Scope: TypeAlias = dict[str, Any]
 
@@ -38,6 +39,28 @@ def complete(name: str, choices: Iterable[Any]) -> None:
     """Raises INTERNAL unless a template has a variant for the `name` of every choice."""
     missing = [each.name for each in choices if f"{name}[{each.name}]" not in SOURCES]
     invariant(not missing, f"the template {name} has no words for {', '.join(missing)}")
+
+
+def operation_words(operation: Operation | None, done: bool) -> str:
+    """Returns the words for an operation, which may be hostile. A template calls it `describe`."""
+    operation = operation or Operation()
+    try:
+        _check_known(operation)
+        kind = functions.choice(operation, "kind")
+        words = say("operation_words", kind["key"], kind["content"], done)
+    except LedgerError:
+        words = say("unreadable", done)
+    is_vote = not done and operation.WhichOneof("kind") in ("propose", "vote")
+    return f"{words}, {say('as_a_vote')}" if is_vote else words
+
+
+def _check_known(operation: Operation) -> None:
+    """A field of a newer version could change the meaning of those that are known."""
+    known = Operation()
+    known.CopyFrom(operation)
+    known.DiscardUnknownFields()
+    if known.SerializeToString() != operation.SerializeToString():
+        raise LedgerError(Code.UNKNOWN_FIELD)
 
 
 def _evaluate(tree: Tree, scope: Scope) -> Any:
@@ -72,7 +95,11 @@ def _until(is_true: bool, scope: Scope, operands: Iterable[Tree]) -> Any:
     return result
 
 
-FUNCTIONS: Final = {**functions.FUNCTIONS, "variants": variants}
+FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
+    **functions.FUNCTIONS,
+    "variants": variants,
+    "describe": operation_words,
+}
 _KINDS: Final[dict[str, Callable[..., Any]]] = {
     "name": dict.__getitem__,
     "field": lambda scope, owner, name: functions.field(_evaluate(owner, scope), name),

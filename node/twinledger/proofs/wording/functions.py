@@ -20,15 +20,14 @@ from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.receipt import RULE_KINDS, Event
 from twinledger.ledger.untrusted import exact_ascii, legible_quote, quoted
 from twinledger.ledger.wire import is_repeated
-from twinledger.proofs.checking.rendering import time_text
-from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording import entries, phrases
 
 if TYPE_CHECKING:
-    from twinledger.proofs.wording import clauses, entries, operations
+    from twinledger.consortium.files import join_file as join_files
+    from twinledger.proofs.wording import clauses
 else:
     clauses = deferred("twinledger.proofs.wording.clauses")
-    entries = deferred("twinledger.proofs.wording.entries")
-    operations = deferred("twinledger.proofs.wording.operations")
+    join_files = deferred("twinledger.consortium.files.join_file")
 
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 
@@ -144,6 +143,14 @@ def _within(operation: Any, *, is_inner: bool = False) -> Iterator[Shape]:
             yield from _within(inner, is_inner=True)
 
 
+def _newcomer(join_file: bytes) -> str:
+    """Returns the name of the member in a join file; empty if the file is invalid."""
+    try:
+        return join_files.JoinFile.parse(join_file).member.name
+    except LedgerError:
+        return ""
+
+
 FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     "==": operator.eq,
     "!=": operator.ne,
@@ -199,7 +206,7 @@ FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     "stored": value_from_json,
     "is_status": lambda content: isinstance(content, str | bool),
     "steps": lambda events, effects: [*_steps(events, effects)],
-    "newcomer": lambda join_file: operations.newcomer(join_file),  # noqa: PLW0108
+    "newcomer": _newcomer,
     # Words for names, values and times.
     **{it: getattr(phrases, it) for it in ("name", "names", "relationship", "value", "whole_text")},
     **{it: getattr(phrases, it) for it in ("listing", "some", "plural", "rounded", "roughly")},
@@ -212,10 +219,9 @@ FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     "day": phrases.day,
     "moment": phrases.moment,
     "clock": lambda time_us: phrases.moment(time_us)[-12:-7],
-    "time_text": time_text,
-    "duration": lambda span_us: entries.duration(span_us),  # noqa: PLW0108
+    "time_text": phrases.time_text,
+    "duration": entries.duration,
     "minutes": lambda span_us: clauses.minutes(span_us),  # noqa: PLW0108
     "path_text": lambda path: clauses.path_text(path),  # noqa: PLW0108
     "condition": lambda clause: clauses.condition(clause),  # noqa: PLW0108
-    "describe": lambda operation, done: operations.describe(operation, done=done),
 }

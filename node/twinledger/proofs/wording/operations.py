@@ -2,40 +2,20 @@
 
 from __future__ import annotations
 
-from twinledger.consortium.files.join_file import JoinFile
 from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.wording.catalogue import complete, say
-from twinledger.proofs.wording.functions import choice
+from twinledger.proofs.wording.catalogue import complete, operation_words, say
 from twinledger.v1.governance_pb2 import Propose
 from twinledger.v1.operation_pb2 import Operation
 
 
-def describe(operation: Operation | None, *, done: bool) -> str:
+def describe(operation: Operation, *, done: bool) -> str:
     """Returns the words that follow an operation's authors, such as `set pump-7's flow to 13.0`.
 
     Args:
         operation: The operation as it was signed; it may be hostile.
         done: Whether it took effect. If not, the verbs are infinitives, to follow `asked to`.
     """
-    operation = operation or Operation()
-    try:
-        _check_known(operation)
-        kind = choice(operation, "kind")
-        words = say("operation_words", kind["key"], kind["content"], done)
-    except LedgerError:
-        words = say("unreadable", done)
-    is_vote = not done and operation.WhichOneof("kind") in ("propose", "vote")
-    return f"{words}, {say('as_a_vote')}" if is_vote else words
-
-
-def _check_known(operation: Operation) -> None:
-    """A field of a newer version could change the meaning of those that are known."""
-    known = Operation()
-    known.CopyFrom(operation)
-    known.DiscardUnknownFields()
-    if known.SerializeToString() != operation.SerializeToString():
-        raise LedgerError(Code.UNKNOWN_FIELD)
+    return operation_words(operation, done)
 
 
 def content_phrase(twin_id: str, path: str) -> str:
@@ -51,14 +31,6 @@ def answer_phrase(result: CanonicalValue, error: str) -> str:
 def subject_phrase(subject: str) -> str:
     """Returns whom a rule is about, such as `every device of utility`."""
     return say("subject", subject)
-
-
-def newcomer(join_file: bytes) -> str:
-    """Returns the name of the member in a join file; empty if the file is invalid."""
-    try:
-        return JoinFile.parse(join_file).member.name
-    except LedgerError:
-        return ""
 
 
 complete("operation", Operation.DESCRIPTOR.oneofs_by_name["kind"].fields)

@@ -9,18 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from math import floor
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.ledger.deferred import deferred
 from twinledger.ledger.escapes import relationship_name, with_own_names
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import legible_quote
-
-if TYPE_CHECKING:
-    from twinledger.proofs.wording import catalogue
-else:
-    catalogue = deferred("twinledger.proofs.wording.catalogue")
 
 _REASON_MAX: Final = 1_000
 TEXT_CHARACTERS_MAX: Final = 80
@@ -126,7 +120,7 @@ def _are_counted(items: list[CanonicalValue]) -> bool:
 
 def for_reason(reason: str) -> str:
     """Returns `giving the reason "..."`."""
-    return catalogue.say("for_reason", reason)
+    return f"giving the reason {whole_text(reason)}"
 
 
 def whole_text(text: str) -> str:
@@ -156,6 +150,12 @@ def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> st
         entries = (f"{legible_quote(key)}: {value(each)}" for key, each in content.items())
         return "{" + ", ".join(entries) + "}"
     return "[" + ", ".join(map(value, items)) + "]"
+
+
+def time_text(time_us: int) -> str:
+    """Returns microseconds since 1970 as UTC, or as a bare number beyond the calendar's range."""
+    time = Timestamp(time_us).in_calendar()
+    return time.isoformat(timespec="milliseconds") if time else f"{time_us} us"
 
 
 def day(time_us: int) -> str:
