@@ -33,7 +33,8 @@ class ExampledCommand(click.Command):
         if isinstance(self, click.Group):
             return
         text = "Also print the general caveats and the details."
-        self.params.append(click.Option(["--explain"], is_flag=True, help=text))
+        if "--explain" not in own:  # a former name takes over the options of its command
+            self.params.append(click.Option(["--explain"], is_flag=True, help=text))
         if json:
             text = "Print JSON; errors too, as one object on standard error."
             self.params.append(click.Option(["--json"], is_flag=True, help=text))
