@@ -173,6 +173,7 @@ def test_a_missing_segment_casts_doubt_on_the_last_reading_and_names_its_author(
     with page_of(rig, "nurse", MAP.format("dan")) as page:
         assert read(page, "≥", "pulse at").count(gap) == 2
     with page_of(rig, "nurse", "/twins/dan") as page:
+        press(page, "Verify:")
         text = read(page, "Save as file")
         assert f"may not be the latest reading. Data that {gap}" in text
         assert "Proven in part" in text

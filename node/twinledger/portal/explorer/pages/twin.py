@@ -37,7 +37,7 @@ from twinledger.portal.explorer.pages import (
 )
 from twinledger.portal.explorer.pages.acting import alarms, approvals, binding, custody, work_orders
 from twinledger.portal.explorer.pages.map import route_card
-from twinledger.portal.explorer.pages.twin_charts import ValueChart
+from twinledger.portal.explorer.pages.twin_charts import ValueChart, alarmed_key
 from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
@@ -122,7 +122,8 @@ async def show(visit: Visit) -> None:
     condition = Region("its condition", lambda: visit.ask(_condition, newest.id), draw)
     flag = Region("its cause", lambda: visit.ask(corrected.creation, newest.id), corrected.banner)
     former = await visit.ask(_former_values, newest) if newest.private_series else []
-    page = _TwinPage(visit, newest, span, model, former)
+    chosen = visit.parameter("chart") or await visit.ask(alarmed_key, newest.id)
+    page = _TwinPage(visit, newest, span, model, values_to_chart(newest, model, chosen), former)
     await condition.reload()
     await flag.reload()
     await page.move()
@@ -191,13 +192,13 @@ class _TwinPage:
         newest: TwinDetail,
         span: Span | None,
         model: Vocabulary,
+        charted: list[Value],
         former: list[Value],
     ) -> None:
         self._words = model
         self._visit, self._id = visit, newest.id
         self._twin: TwinDetail | None = newest
         self._older: str | None = None
-        charted = values_to_chart(newest, model, visit.parameter("chart"))
         main_key = charted[0].key if charted else ""
         charted += former[: _CHARTS_MAX - len(charted)]
         self._notes_read: list[twin_contents.Note] = []
