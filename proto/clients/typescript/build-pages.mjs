@@ -13,6 +13,15 @@ import { build } from "esbuild";
 const ROOT = "../../..";
 const VERIFIER = "node/twinledger/proofs/static/verifier.html";
 const PUBLIC_SCRIPT = "node/twinledger/portal/public/static/verify.js";
+/** Those that public.ts names, itself or through `describe.ts`. */
+const PUBLIC_TEMPLATES = [
+  "failure",
+  "general_limits",
+  "leaf_sentences",
+  "limits[parts]",
+  "signature",
+  "when",
+];
 const SOURCES = ["src/core", "src/page", "src/v1", "src/verify", "src/wording"];
 
 const read = (path) => readFileSync(path, "utf8");
@@ -39,8 +48,33 @@ const withoutAdvice = {
     })),
 };
 
+/** Keeps only some templates and those that they call. A phone would load all others in vain. */
+const onlyTemplates = (roots) => ({
+  name: "only-templates",
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /wording[\\/]templates\.ts$/ }, ({ path }) => {
+      const rows = read(path).match(/^ {2}\[".*/gm);
+      const wanted = new Set(roots);
+      const rowsOf = (name) =>
+        rows.filter((it) =>
+          [`"${name}"`, `"${name}[`].some((start) => it.startsWith(`  [${start}`)),
+        );
+      for (const name of wanted) {
+        for (const [, called] of rowsOf(name)
+          .join()
+          .matchAll(/\["(?:call|variant)","(\w+)"/g))
+          wanted.add(called);
+      }
+      // In the catalogue's order, on which `variants` depends.
+      const kept = new Set([...wanted].flatMap(rowsOf));
+      return {
+        contents: `export const TEMPLATES = new Map([${rows.filter((it) => kept.has(it)).join("")}]);`,
+      };
+    }),
+});
+
 /** Returns the code of an entry point, and the paths of the files that went into it. */
-async function bundle(entry, define = {}) {
+async function bundle(entry, define = {}, plugins = []) {
   const { outputFiles, metafile } = await build({
     entryPoints: [`src/page/${entry}`],
     bundle: true,
@@ -49,7 +83,7 @@ async function bundle(entry, define = {}) {
     target: "es2022",
     legalComments: "none",
     define,
-    plugins: [withoutAdvice],
+    plugins: [withoutAdvice, ...plugins],
     write: false,
     metafile: true,
   });
@@ -107,7 +141,7 @@ async function verifier(stamp) {
 }
 
 async function publicScript(stamp) {
-  const { code, inputs } = await bundle("public.ts");
+  const { code, inputs } = await bundle("public.ts", {}, [onlyTemplates(PUBLIC_TEMPLATES)]);
   return `// ${stamp}\n${code}/*\n${licences(inputs)}\n*/\n`;
 }
 
