@@ -41,7 +41,7 @@ PAGES = {
     "/approvals": "Transfer the twin pack-7 to utility",
     "/approvals?show=waiting": MARKUP,
     "/approvals/1": "would no longer bind pack-7",
-    "/approvals/1?from=0": "Its access rules and sign-offs stay",
+    "/approvals/1?from=0": "Others keep the rights that they have to it",
     "/approvals/1?from=1": "twinledger approval approve 1 --hash ",
     "/approvals/2": "executed",
     "/approvals/3": "The node gives the reason VERSION_MISMATCH",

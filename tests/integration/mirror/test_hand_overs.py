@@ -239,7 +239,12 @@ def test_a_sale_with_one_rule_is_one_question_of_80_words_with_its_button_in_vie
         text = dialog(page).inner_text()
         assert text.startswith(f"Accept {box} from Utility, as its new owner?")
         assert len(text.split()) <= 80, text
-        facts = ("quarantined", "above 8 for 50 minutes", "“chain” stays with it", "Utility's consent")
+        facts = (
+            "quarantined",
+            "above 8 for 50 minutes",
+            "“chain” stays with it",
+            "Utility's consent",
+        )
         assert [each for each in facts if each not in text] == [], text
         assert not re.search(r"@\d|dtmi:|approval \d|block|twinledger ", text), text
         dialog(page).get_by_text("Details", exact=True).click()

@@ -160,7 +160,7 @@ def test_it_says_what_a_buyer_may_miss_and_which_twins_lost_their_page(owner: Ow
     owner.type("publish", "address", "--listen", "127.0.0.1:7999")
     assert not owner.stored.opens_port
     added = owner.type("publish", "add", "Bike", "--values", "a,b,c,d,e,box,note", "--yes")
-    assert "only the first 3 values (a, b, c)" in added
+    assert "such as a recall, add --condition" in added
     assert "as a part, these are left out: note." in added
     owner.type("publish", "add", BATTERY, "--yes")
     *warnings, migrated = owner.json("publish", "list")["warnings"][:3]

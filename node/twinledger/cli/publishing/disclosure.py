@@ -93,6 +93,8 @@ def _order_notes(publication: Publication) -> list[str]:
         for key, path in zip(ordered, paths, strict=True)
         if (normal := [*map(legible_quote, publication.normal_values(key))])
     ]
+    if paths and not notes:
+        notes.append("If a value says how a product is, such as a recall, add --condition.")
     if rest := ", ".join(paths[VALUES_OF_PART_MAX:]):
         notes.append(f"Where such a twin is listed as a part, these are left out: {rest}.")
     return notes

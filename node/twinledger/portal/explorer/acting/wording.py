@@ -184,11 +184,11 @@ def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator
         parties = " or ".join(subject_phrase(it).replace("every ", "any ") for it in asked.parties)
     elif asked.required != len(asked.parties):
         parties = f"{asked.required} of {parties}"
-    yield Row(f"Ask {parties} to approve what follows. Nothing of it happens before that.")
+    lifetime = words.duration(asked.lifetime_us)
+    yield Row(f"Ask {parties} to approve what follows, within {lifetime}.")
+    yield Row("Your reason", f"“{asked.reason}”")
     for each in asked.operations:
         yield from rows_of(each, models, within)
-    yield Row(f"Your request is open for {words.duration(asked.lifetime_us)}.")
-    yield Row("Your reason", f"“{asked.reason}”")
 
 
 def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
