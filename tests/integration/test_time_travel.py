@@ -33,7 +33,7 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.ledger.json_form import to_json
-from twinledger.proofs.checking.rendering import time_text
+from twinledger.proofs.wording.phrases import time_text
 from twinledger.v1 import ledger_service_pb2, model_pb2, twin_service_pb2
 
 Answer = TypeVar("Answer")

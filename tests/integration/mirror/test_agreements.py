@@ -47,7 +47,7 @@ PAGES = {
     "/approvals/3": "The node gives the reason VERSION_MISMATCH",
     "/approvals/4": "It can no longer be executed",
     "/twins/pack-7": "Waiting for approval",
-    "/twins/pack-8": "By a rule of {other} for all its twins of the model Pack, everyone may read",
+    "/twins/pack-8": "That holds for all twins of this kind that {other} owns",
     "/transactions/{executing}": "Approval 2 was executed.linked: pack-8",
     "/blocks/{deferring}": "Approval 3 was tried, and changed nothing",
     "/members": "under protocol 2",
@@ -128,7 +128,7 @@ def test_every_page_says_what_happened_shows_reasons_as_text_and_fits_a_phone(si
 def test_an_approval_its_update_and_a_relationship_with_properties_are_proven(site, tab: Page):  # noqa: F811
     mirror, _ = site
     visit(tab, f"{mirror.url}/twins/pack-8")
-    expect(tab.get_by_role("main")).to_contain_text("through approval 2")
+    expect(tab.get_by_role("main")).to_contain_text("with approval")
     expect(tab.get_by_role("main")).to_contain_text("only if not late")
     buttons = tab.get_by_role("button", name=f"cell-1 (note: {MARKUP}, slot: 3)")
     expect(buttons).to_have_count(2)  # in the history, and among the connections

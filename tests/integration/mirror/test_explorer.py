@@ -247,7 +247,7 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     expect(page.locator(".figure")).to_have_text("1250")
     expect(card(page, "Connected to")).to_contain_text("→ charges → this twincharger-1")
     expect(page.locator("details.card").first).to_contain_text("Every device may write")
-    expect(card(page, "History")).to_contain_text("admin (utility) added an access rule")
+    expect(card(page, "History")).to_contain_text("admin (utility) added a grant to every device")
     assert card(page, "Values").bounding_box()["y"] < card(page, "History").bounding_box()["y"]
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()

@@ -31,8 +31,8 @@ from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
 from twinledger.mirror.past.advice import StillReplaying
 from twinledger.mirror.past.questions import PermittedProver
-from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.verify import verify
+from twinledger.proofs.wording.phrases import time_text
 
 KEPT_HEIGHTS = 2
 

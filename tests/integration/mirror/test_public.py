@@ -116,7 +116,9 @@ def test_verify_proves_a_decimal_comma_and_alone_loads_the_script(site: Site, ch
         assert page.title().startswith("Batterie, Gesundheitszustand 83,3 %")
         assert addresses == [site.url("pack-7")]
         page.get_by_role("button", name="Verify").click()
-        expect(page.locator("#verify-result h3")).to_have_text("PROVEN", timeout=WITHIN_S * 1_000)
+        expect(page.locator("#verify-result h3")).to_have_text(
+            "The record is genuine", timeout=WITHIN_S * 1_000
+        )
 
 
 @pytest.mark.full

@@ -50,7 +50,9 @@ def test_it_proves_the_buyers_choice_and_leads_to_the_visitors_explorer(sold: st
     tab.goto(sold)
     assert tab.title() == "Battery pack, no recall"
     tab.get_by_role("button", name="Verify").click()
-    expect(tab.locator("#verify-result h3")).to_have_text("PROVEN", timeout=WITHIN_S * 1_000)
+    expect(tab.locator("#verify-result h3")).to_have_text(
+        "The record is genuine", timeout=WITHIN_S * 1_000
+    )
     explorer = f"{sold.partition('/p/')[0]}/explorer"
     tab.route(f"{explorer}/*", lambda route: route.fulfill(body="an explorer"))
     tab.get_by_text("Take over this item").click()

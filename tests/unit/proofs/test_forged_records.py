@@ -13,9 +13,9 @@ from tests.support.proofs.forgeries import signing, twin_file
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import LedgerError
 from twinledger.proofs.building.reads import block_claim, state_claim
-from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.claims import DisclosedLeaf
 from twinledger.proofs.verify import verify
+from twinledger.proofs.wording.phrases import time_text
 from twinledger.twins.records import encode_origin
 
 ORIGIN: Any = decode(encode_origin(bytes(32), ["maker/admin"], None, 1, 1, 0))

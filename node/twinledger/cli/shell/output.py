@@ -15,7 +15,7 @@ from twinledger.inputs.findings import Finding, Weight, reported
 from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import legible_quote, printable
-from twinledger.proofs.checking import rendering
+from twinledger.proofs.wording import phrases
 
 COLUMN_WIDTH_MAX: Final = 80
 _JSON: Final = "twinledger.cli.json"
@@ -267,7 +267,7 @@ def progress_bar(line_seconds: float | None = None) -> Iterator[Callable[[str, i
 
 def time_text(time_us: int | None) -> str | None:
     """Formats microseconds since 1970 for a person."""
-    return None if time_us is None else rendering.time_text(time_us)
+    return None if time_us is None else phrases.time_text(time_us)
 
 
 def spinner(text: str) -> AbstractContextManager[object]:

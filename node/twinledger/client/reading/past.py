@@ -21,7 +21,7 @@ from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.frozen import frozen
-from twinledger.proofs.checking.rendering import time_text
+from twinledger.proofs.wording.phrases import time_text
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:

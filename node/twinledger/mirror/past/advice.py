@@ -14,8 +14,7 @@ from twinledger.mirror.database.versions.lookups import covered_ranges
 from twinledger.mirror.past.replay.coverage import Coverage, replay_failure, span_at
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle, ChangeProof, GenesisAnchor
-from twinledger.proofs.checking.rendering import time_text
-from twinledger.proofs.wording.phrases import listing
+from twinledger.proofs.wording.phrases import listing, time_text
 
 _BLOCKS: Final = schema.blocks.c
 _RETRY_AFTER_US: Final = 5_000_000

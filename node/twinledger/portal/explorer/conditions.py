@@ -11,6 +11,7 @@ from twinledger.mirror.episodes.alarm_rows import Kind
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
+from twinledger.portal.explorer.acting.wording import capital, without_versions
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.twins.rules.expressions import Node
@@ -71,6 +72,8 @@ def trigger(view: View, alarm: RaisedAlarm, model: Vocabulary) -> str:
 
 def _clause(node: Node, model: Vocabulary, junction: str) -> str:
     """Words comparisons of a twin's own values, joined by only one of `and` and `or`."""
+    if band := _band(node, model):
+        return band
     if node.name in _JUNCTIONS and junction in ("", node.name):
         parts = [_clause(each, model, node.name) for each in node.arguments]
         return _JUNCTIONS[node.name].join(parts) if all(parts) else ""
@@ -80,6 +83,19 @@ def _clause(node: Node, model: Vocabulary, junction: str) -> str:
     if limit.name == "literal":
         return f"{subject} {model.exact(value.content, limit.content)}"
     return f"{subject} {model.name(limit.content)}" if _is_own(limit) else ""
+
+
+def _band(node: Node, model: Vocabulary) -> str:
+    """Returns `Temperature outside 2 to 8 °C` for `temperature > 8 || temperature < 2`."""
+    sides = {it.name: it.arguments for it in node.arguments}
+    if node.name != "||" or sorted(it.name for it in node.arguments) != ["<", ">"]:
+        return ""
+    (value, low), (other, high) = sides["<"], sides[">"]
+    are_numbers = all(it.name == "literal" and words.is_number(it.content) for it in (low, high))
+    if not (are_numbers and _is_own(value) and _is_own(other) and value.content == other.content):
+        return ""
+    limits = words.exact(low.content), model.exact(value.content, high.content)
+    return f"{model.name(value.content)} outside {' to '.join(limits)}"
 
 
 def _is_own(node: Node) -> bool:
@@ -93,21 +109,17 @@ def headline(it: Described) -> str:
     parts += [_REPORTS[condition.report.kind]] if condition.report else []
     if names := [words.relationship(each.newest.name) for each in condition.alarms]:
         parts.append(f"Alarm: {', '.join(names)}{' and more' * condition.has_more}")
-    return " · ".join(map(_capital, parts)) or _CALM[condition.calm][0]
+    return " · ".join(map(capital, parts)) or _CALM[condition.calm][0]
 
 
 def _mark(model: Vocabulary, mark: Value) -> str:
     return f"{model.name(mark.key)}: {model.value(mark.key, mark.value)}"
 
 
-def _capital(text: str) -> str:
-    return text[:1].upper() + text[1:]
-
-
 def cause(alarm: RaisedAlarm, why: str) -> str:
     """Returns what happened, when and how it stands. `why` is the result of `trigger`."""
     if alarm.explanation:
-        return f"{alarm.explanation} Since {words.moment(alarm.time_us)}."
+        return f"{without_versions(alarm.explanation)} Since {words.moment(alarm.time_us)}."
     text = why or words.relationship(alarm.name)
     if spell := alarm.episode:
         in_total = " in total" * (spell.is_sum or alarm.kind is Kind.TOTAL)
@@ -118,8 +130,13 @@ def cause(alarm: RaisedAlarm, why: str) -> str:
     else:
         text += "" if alarm.value is None else f" ({words.value(alarm.value)})"
         text += f" on {words.moment(alarm.time_us)}"
-    status = ", ".join(_STATUS.get(it, it) for it in alarm_sentences.status(alarm).split(", "))
-    return f"{_capital(text)}{f' ({status})' * bool(status)}."
+    return f"{capital(text)}{status(alarm)}."
+
+
+def status(alarm: RaisedAlarm) -> str:
+    """Returns ` (still going on, corrected)` or the like, or nothing."""
+    text = ", ".join(_STATUS.get(it, it) for it in alarm_sentences.status(alarm).split(", "))
+    return text and f" ({text})"
 
 
 def _alarm_cause(it: Described, group: AlarmGroup) -> str:
@@ -167,7 +184,7 @@ def _earlier_holders(condition: TwinCondition) -> Iterator[str]:
     """Yields who had it during its newest alarm, unless that is who has it now."""
     for alarm in (each.latest or each.newest for each in condition.alarms[:1]):
         if any(not condition.leg or x.member != condition.leg.member for x in alarm.custodians):
-            yield _capital(alarm_sentences.custody(alarm))
+            yield capital(alarm_sentences.custody(alarm))
 
 
 def entry(it: Described) -> None:

@@ -5,6 +5,6 @@ Bytes that are covered by a hash are interpreted only after that hash has been c
 
 Read in this order: ``trust`` (from the anchor to the certified head), ``recovery`` (the same across
 epochs), ``result`` (what a successful check returns), then the checks of the claims: ``twins``,
-``history``, ``transactions`` and ``reads``. ``leaves`` and ``rendering`` turn proven data into JSON
+``history``, ``transactions`` and ``reads``. ``leaves`` turns proven data into JSON
 and text. Private series have ``series``, ``several_series`` and ``false_seals``.
 """

@@ -9,11 +9,10 @@ from twinledger.consortium.witnesses import Certificate, WitnessSet
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.header import BlockHeader
-from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.wording.catalogue import say, sentences
-from twinledger.proofs.wording.phrases import name
+from twinledger.proofs.wording.phrases import name, time_text
 
 if TYPE_CHECKING:
     from twinledger.proofs.series import result as series_result

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.checking.rendering import time_text
+from twinledger.proofs.wording.phrases import time_text
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins.state_kinds import record_origin
 

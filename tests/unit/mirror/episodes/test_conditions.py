@@ -158,7 +158,8 @@ def test_the_list_refuses_a_cursor_of_another_order(public):
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("telemetry.heat > 8 || telemetry.heat < 2", "Heat above 8 or heat below 2 "),
+        ("telemetry.heat > 8 || telemetry.heat < 2", "Heat outside 2 to 8 "),
+        ("telemetry.heat > 8 || telemetry.heat <= 2", "Heat above 8 or heat at or below 2 "),
         ("telemetry.heat > 8 && (telemetry.heat < 20 || telemetry.heat > 30)", "Warm "),
         ("telemetry.heat * 2 > 8", "Warm "),
     ],

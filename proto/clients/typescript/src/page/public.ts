@@ -113,12 +113,11 @@ function confirm(file: VerifiedFile, claim: CheckedParts, unchecked: readonly st
   const gaps = `NOT checked: ${some(unchecked)}. The ledger may hold a value there, private or not.`;
   display(
     "proven",
-    "PROVEN",
+    "The record is genuine",
     line(`This page has ${count} as the ledger held them on ${say("when", claim.header)}.`),
     ...(unchecked.length > 0 ? [line(gaps)] : []),
     line(signedBy(file.proven)),
-    line("Your browser checked this. It took the following from this site, unproven:"),
-    bullets(FROM_THIS_SITE),
+    folded("What your browser took from this site, unproven", FROM_THIS_SITE),
     folded("What this does not prove", [...limits(file.proven, claim.kind, claim), REPLACED]),
     folded("Who signed", signatures),
     folded("What the proof itself says", held),

@@ -218,10 +218,11 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
 
 
 def _episode(alarm: RaisedAlarm, trigger: str) -> None:
-    figures = alarm_sentences.figures(alarm, words.moment) or f"on {words.moment(alarm.time_us)}"
-    with elements.line(capital(f"{trigger}: {figures} " if trigger else f"{figures} ")):
-        if status := alarm_sentences.status(alarm):
-            elements.text(f"({status})", "attention name" if alarm.holds else "quiet")
+    if alarm.episode and not alarm.explanation:
+        elements.line(conditions.cause(alarm, trigger))
+    else:
+        why = f"{trigger}, " * bool(trigger)
+        elements.line(capital(f"{why}on {words.moment(alarm.time_us)}{conditions.status(alarm)}."))
 
 
 def _holders(alarm: RaisedAlarm, present: str | None) -> None:
