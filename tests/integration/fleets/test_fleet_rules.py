@@ -152,8 +152,8 @@ def test_an_export_counts_fleet_rules_and_the_twins_that_they_protect(
     ledger.twins.create("exported", model=PACK)
     site.type(*NO_PRICE)
     output = site.type("export", tmp_path / "all.zip", "--prefix", "exported")
-    assert "fleet rules of the twins' owners: 1" in output
-    assert "twins whose access rules restrict reading: 1" in output
+    assert "fleet rights of the twins' owners: 1" in output
+    assert "twins whose rights restrict reading: 1" in output
 
 
 def test_under_protocol_1_all_permissions_are_the_six_of_that_version(old_site: Site):

@@ -217,7 +217,7 @@ def test_a_correction_looks_like_no_failure_and_marks_the_alarm_of_a_replaced_ve
         ledger.rules.add(text.format(9), accept=True)
         done = ledger.twins.correct("urn", "heat", START_US + MINUTE_US, 9.25, reason="r")
         trial = ledger.twins.correct("urn", "heat", START_US, 9.25, reason="r", dry_run=True)
-    assert "a mirror judges any alarm" in str([*effects_of(trial.simulation, {})])
+    assert "a mirror judges any alarm" in str([*effects_of(trial.simulation)])
     mirror.wait_for(height := done.receipts[-1].height)
     until(lambda: rest(mirror, "/alarms?twin=urn")["items"][-1]["is_outdated"], "it is outdated")
     user = User(TWINLEDGER_MIRROR__DIR=str(mirror.folder))

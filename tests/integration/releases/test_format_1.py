@@ -59,7 +59,7 @@ def test_the_script_exports_an_old_ledger_whether_it_runs_or_not(tmp_path: Path)
     finally:
         python(tmp_path, *devnet, "down", "--dir", "D", code=old)
     assert printed.startswith("exit 0\nWrote running.zip (twins: 2, relationships: 1, updates: 6)")
-    assert "twins whose access rules restrict reading: 1 " in printed
+    assert "twins whose rights restrict reading: 1 " in printed
     refusal = python(tmp_path, "-m", "twinledger.cli", "node", "run", "--config", config)
     assert "FORMAT_UNKNOWN" in refusal
     assert "scripts/export_format_1.py" in refusal

@@ -43,19 +43,19 @@ _CORRECTED: Final = (
 )
 _OPENED: Final = (
     "after an import, all identities of the importing member can read all of each,"
-    " until the rules are added again"
+    " until the rights are added again"
 )
 
 
 class Omission(Enum):
     """The things that an export may leave out. Each has a plural noun phrase and a reason."""
 
-    READ_RESTRICTIONS = "twins whose access rules restrict reading", _OPENED
-    UNSEEN_POLICIES = "twins with hidden access rules, which may restrict reading", _OPENED
-    ACCESS_RULES = "access rules", _NOT_CARRIED
-    FLEET_RULES = "fleet rules of the twins' owners", _NOT_CARRIED
+    READ_RESTRICTIONS = "twins whose rights restrict reading", _OPENED
+    UNSEEN_POLICIES = "twins with hidden rights, which may restrict reading", _OPENED
+    ACCESS_RULES = "rights", _NOT_CARRIED
+    FLEET_RULES = "fleet rights of the twins' owners", _NOT_CARRIED
     SIGN_OFFS = "sign-offs", _NOT_CARRIED
-    RULES = "rules that act by themselves", _NOT_CARRIED
+    RULES = "rules", _NOT_CARRIED
     PRIVATE_VALUES = "private values", "an import would make them public"
     FILES = "attached files", _NOT_CARRIED
     COMMANDS = "commands to devices", _NOT_CARRIED

@@ -44,7 +44,7 @@ def name_custodian(
 def check_fleet(fleet: pb.GetFleetRulesResponse, member: str) -> None:
     """Refuses fleet rules that name the custodian. Nothing could say that some were left out."""
     if any(each.rule.subject.startswith(CUSTODIAN) for each in fleet.rules):
-        raise refusal(f"a fleet rule of {member} names the custodian", SINCE_PROTOCOL)
+        raise refusal(f"a fleet right of {member} names the custodian", SINCE_PROTOCOL)
 
 
 def check_proven_access(
@@ -71,7 +71,7 @@ def _dependence(state: ChainReader, values: Mapping[bytes, bytes | None]) -> str
             return f"access to {twin.twin_id} depends on its custodian"
     for key, raw in () if ids else values.items():
         if raw and key.startswith(FLEETS) and _names_custodian(decode_fleet(raw).values()):
-            return f"a fleet rule of {key.removeprefix(FLEETS).decode()} names the custodian"
+            return f"a fleet right of {key.removeprefix(FLEETS).decode()} names the custodian"
     return ""
 
 
@@ -81,7 +81,7 @@ def check_snapshot(state: SortedState) -> None:
     own = (policy_of_leaf(raw) for _, raw in state.scan(POLICIES) if word in raw)
     shared = (it for _, raw in state.scan(FLEETS) for it in decode_fleet(raw).values())
     if _names_custodian(own) or _names_custodian(shared):
-        raise refusal("an access rule names the custodian", SINCE_PROTOCOL)
+        raise refusal("a right names the custodian", SINCE_PROTOCOL)
 
 
 def _names_custodian(policies: Iterable[Policy]) -> bool:

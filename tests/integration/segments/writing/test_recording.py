@@ -175,7 +175,7 @@ def test_only_sharing_begins_a_series_again_after_an_erasure(site, clinic, twin,
     assert values(clinic, twin) == [3, 4]
 
 
-@pytest.mark.filterwarnings("ignore:The transfer ends a fleet rule")
+@pytest.mark.filterwarnings("ignore:The transfer ends a fleet right")
 def test_after_a_sale_each_sample_reaches_the_readers_of_its_time(site, clinic, twin):
     maker, gateway, before = site.client("maker"), site.client("clinic/gateway"), site.now
     clinic.submit(op.bind_series(twin, ["pulse"], BOTH))

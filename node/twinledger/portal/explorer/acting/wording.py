@@ -39,7 +39,6 @@ _OWN_WORDS: Final = {
     "approve": ("reservation", "Your reservation"),
 }
 """The field of an operation in which its author writes, and its label."""
-_BOUND: Final = re.compile(r" \(bound there by ([^()]*)\)")
 _RULE_VERSION: Final = re.compile(r"(?<![\w/.-])([a-z][\w.-]*/[\w.-]+)@[0-9]+\b(?![.-]?\w)")
 
 
@@ -73,7 +72,7 @@ def capital(sentence: str) -> str:
 
 def without_versions(sentence: str) -> str:
     """Returns a sentence with `maker/cold` for `maker/cold@1`. It is not for values."""
-    return _BOUND.sub(r", under the rule \1", _RULE_VERSION.sub(r"\1", sentence))
+    return _RULE_VERSION.sub(r"\1", sentence)
 
 
 def whole(model: Vocabulary, key: str, content: CanonicalValue) -> str:
