@@ -385,11 +385,7 @@ def test_a_view_with_chosen_columns_is_saved_linked_and_deleted(site, page):
     page.get_by_text("Columns and saved views").click()
     for box in page.get_by_role("checkbox").all():
         box.set_checked(box.get_attribute("name") == "telemetry/power")
-    page.get_by_role("button", name="Show these columns").click()
     headings = ["Twin", "Condition", "Who has it", "power"]
-    expect(page).to_have_url(re.compile("columns=telemetry/power$"))
-    settle(page)
-    page.get_by_text("Columns and saved views").click()
     page.get_by_label("Name of this view").fill(MARKUP[:60])
     page.get_by_role("button", name="Save", exact=True).click()
     expect(page).to_have_url(re.compile("view="))
@@ -407,6 +403,10 @@ def test_a_view_with_chosen_columns_is_saved_linked_and_deleted(site, page):
     expect(page.locator(".chip.saved")).to_have_count(0)
     site.open(page, link)
     expect(page.get_by_role("columnheader")).to_have_text(headings)
+    page.get_by_text("Columns and saved views").click()
+    page.get_by_role("checkbox", checked=True).uncheck()
+    page.get_by_role("button", name="Show these columns").click()
+    expect(page.get_by_role("columnheader")).to_have_text(headings[:3])
 
 
 def test_the_pages_work_in_firefox(site, tmp_path):
@@ -421,6 +421,7 @@ def test_the_pages_work_in_firefox(site, tmp_path):
         browser.click("//summary[text()='Columns and saved views']")
         browser.type("[name=view]", "Mine")
         browser.click("//button[text()='Save']")
+        browser.find("//h1[text()='Mine']")
         assert browser.text(".chip.saved") == "Mine"
         browser.click("//a[text()='charger-1']")
         browser.find(".chart text")

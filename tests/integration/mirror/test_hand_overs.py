@@ -253,6 +253,24 @@ def test_a_sale_with_one_rule_is_one_question_of_80_words_with_its_button_in_vie
         sign(page, "Accept", "changes are made")
 
 
+def test_a_receiver_sees_a_quarantine_whose_alarm_is_closed_and_each_note(scene, chromium):
+    boxes = scene.box(), scene.box()
+    scene.warm(boxes[0])
+    version = scene.maker.ok(f"GET /twins/{boxes[0]}")["version"]
+    scene.write(op.close_alarm(boxes[0], "excursion", version))
+    notes = "all fine", "this one was dropped"
+    overs = [
+        op.hand_over(box, "utility", "maintenance", note=note)
+        for box, note in zip(boxes, notes, strict=True)
+    ]
+    scene.write(op.ask_approval(overs, ["member:maintenance"], "two boxes"))
+    with browser_of(chromium, scene.carrier.mirror, "driver", PHONE) as page:
+        press(page.get_by_role("article").filter(has_text=f"{boxes[0]} and"), "Accept…")
+        expect(dialog(page).get_by_role("button", name="Accept", exact=True)).to_be_visible()
+        text = dialog(page).inner_text()
+    assert [it for it in (f"of {boxes[0]}: quarantined", *notes) if it not in text] == [], text
+
+
 def look(page: Page, name: str) -> None:
     assert not scrolls_sideways(page), name
 

@@ -5,5 +5,5 @@ have alarms) and `descriptions` with `correctors` (a row becomes an answer), the
 `coverage` (what a list may lack) and `closing_times`. `exposure` with `exposure_sums` adds up
 time out of range, and `work_orders` finds the other kind of open work. `offered_alarms` has those
 of the twins that change hands, and `backdrops` what a chart shows behind its readings.
-`conditions` sums up what needs attention about a twin, with the stale series from `silences`.
+`conditions` sums up what needs attention about a twin, with `marks` and `silences`.
 """

@@ -1,44 +1,43 @@
 """A twin's condition: what needs attention, or else how much the lack of an alarm says.
 
-Three things need attention: an open alarm, a *mark*, and the owner's report that the thing is lost.
-A mark is a constant that a rule set together with an alarm, such as `quality = "quarantined"`. It
-outlasts the alarm, until somebody writes another value.
+Three things need attention: an open alarm, one of `marks`, and the owner's report that the thing
+is lost.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Select, func, literal_column, select
+from sqlalchemy import Select, select
 
-from twinledger.mirror.alarms import access, coverage, queries, silences
-from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup
+from twinledger.mirror.alarms import access, coverage, marks, queries, silences
+from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.coverage import Store
-from twinledger.mirror.alarms.listings import listings_of, merged
+from twinledger.mirror.alarms.listings import Entry, listings_of, merged
+from twinledger.mirror.alarms.marks import Mark
 from twinledger.mirror.alarms.silences import Silence
 from twinledger.mirror.database import schema
-from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.episodes.alarm_rows import Alarm
+from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.reading import custody
-from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
-from twinledger.mirror.reading.sql import fetching, rights
+from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import alias
-from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS, Effect
 from twinledger.twins.custody import find_custody
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules.records import version_name
 
 TROUBLED_MAX: Final = 1_000
-_REPORTED: Final = "reported/"
 _NAMES_MAX: Final = 3
 _ALARMS_AT_ONCE: Final = 200
 _HOLDING_MAX: Final = 50
-_RULES_MAX: Final = 500
+_ROWS_MAX: Final = 10_000
+_RULES_MAX: Final = 100
+TOO_MANY: Final = "There are too many alarms to find every troubled twin. Filter the list of twins."
 
 
 class Calm(Enum):
@@ -46,11 +45,11 @@ class Calm(Enum):
 
     RETIRED = auto()
     HIDDEN = auto()
-    """The reader may not read all of its alarms."""
+    """The reader may not read all of its alarms, or its marks."""
     NOT_CHECKED = auto()
     """Some readings are not compared with its rules, or not for this reader."""
     EMPTY = auto()
-    """A rule watches a series that has no reading."""
+    """A rule reads a value that is missing."""
     STALE = auto()
     UNWATCHED = auto()
     """None of its rules raises an alarm."""
@@ -64,6 +63,7 @@ class TwinCondition:
     Attributes:
         leg: The present custody, if it was ever handed over.
         alarms: Its newest groups of open alarms; `has_more` if there are others.
+        closed: If it has a mark and no open alarm, the last alarm of the rule that set the mark.
     """
 
     twin_id: str
@@ -72,7 +72,8 @@ class TwinCondition:
     leg: custody.Leg | None
     alarms: tuple[AlarmGroup, ...]
     has_more: bool
-    marks: tuple[Value, ...]
+    marks: tuple[Mark, ...]
+    closed: RaisedAlarm | None
     calm: Calm
     silence: Silence | None
 
@@ -98,31 +99,45 @@ class Troubled(NamedTuple):
 def troubled(view: View, where: Filter = EVERY_TWIN, limit: int = TROUBLED_MAX) -> Troubled:
     """Returns first those whose alarms go on, then by the newest alarm, by report and by mark."""
     with coverage.opened_stores(view) as stores:
-        listings, wanted = listings_of(view, stores), AlarmFilter(twins=where)
-        heads = islice(merged(it.heads(wanted, None) for it in listings), 2 * limit)
-        alarmed = [*heads]
+        heads = (it.heads(AlarmFilter(twins=where), None) for it in listings_of(view, stores))
+        alarmed, is_cut = _alarmed(view, merged(heads), limit)
         doubts = queries.doubts(view, stores, queries.OPEN)
-    holding = islice((it.row for it in alarmed if it.row and it.row.holds), _HOLDING_MAX)
-    urgent = [it.twin_id for it in holding if access.reads_figures(view, it)]
-    twin, selection = alias(schema.twins, "troubled").c, Selection.of(view, where)
-    others = list[str]()
-    for source in (custody.reported(), _marked(view)):
-        twin_id = source.selected_columns.twin_id
-        is_in_use = select(twin.twin_id).where(twin.twin_id == twin_id, ~twin.retired).exists()
-        query = source.where(is_in_use, selection.includes(twin_id)).order_by(twin_id)
-        others += [it.twin_id for it in view.rows(query.limit(2 * limit))]
-    twin_ids = [*dict.fromkeys([*urgent, *(it.key.twin_id for it in alarmed), *others])]
-    has_more = len(twin_ids) > limit or max(len(alarmed), len(others)) >= 2 * limit
-    return Troubled(twin_ids[:limit], has_more, doubts)
+    reported = view.rows(_in_use(view, where, custody.reported()).limit(limit + 1))
+    query = marks.candidates()
+    query = query.where(rights.reads(view, query.selected_columns.twin_id, marks.KEY))
+    rows = view.rows(_in_use(view, where, query).limit(_ROWS_MAX))
+    rules = {*islice(dict.fromkeys(it.authors for it in rows), _RULES_MAX)}
+    marked = [it for it in rows if it.authors in rules and marks.is_mark(view, it.authors, it.key)]
+    twin_ids = [*dict.fromkeys([*alarmed, *(it.twin_id for it in (*reported, *marked))])]
+    if is_cut := is_cut or len(rows) == _ROWS_MAX or len(rules) == _RULES_MAX:
+        doubts.append(TOO_MANY)
+    return Troubled(twin_ids[:limit], is_cut or len(twin_ids) > limit, doubts)
+
+
+def _alarmed(view: View, heads: Iterator[Entry], limit: int) -> tuple[list[str], bool]:
+    """Returns one twin more than a limit, and whether too many alarms kept it from that."""
+    twin_ids, holding, count = dict[str, None](), list[Alarm](), 0
+    while len(twin_ids) <= limit and count < _ROWS_MAX and (head := next(heads, None)):
+        twin_ids[head.key.twin_id], count = None, count + 1
+        holding += [head.row] if head.row and head.row.holds else []
+    urgent = (it.twin_id for it in holding[:_HOLDING_MAX] if access.reads_figures(view, it))
+    return [*dict.fromkeys([*urgent, *twin_ids])], count == _ROWS_MAX
+
+
+def _in_use(view: View, where: Filter, query: Select[Any]) -> Select[Any]:
+    """Narrows a query to the visible twins that meet a filter and are not retired."""
+    twin, twin_id = alias(schema.twins, "troubled").c, query.selected_columns.twin_id
+    is_in_use = select(twin.twin_id).where(twin.twin_id == twin_id, ~twin.retired).exists()
+    return query.where(is_in_use, Selection.of(view, where).includes(twin_id)).order_by(twin_id)
 
 
 def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, TwinCondition]:
     """Returns the conditions of a page of twins. Raises TWIN_NOT_FOUND."""
     with coverage.opened_stores(view) as stores:
-        marks, alarms = _marks(view, twin_ids), _alarms(view, stores, twin_ids)
+        marked, alarms = marks.of_twins(view, twin_ids), _alarms(view, stores, twin_ids)
         doubts = {it: queries.doubts(view, stores, AlarmFilter(twin_id=it)) for it in twin_ids}
     return {
-        it: _of_twin(view, view.twin(it), alarms[it], marks.get(it, []), is_checked=not doubts[it])
+        it: _of_twin(view, view.twin(it), alarms[it], marked[it], is_checked=not doubts[it])
         for it in twin_ids
     }
 
@@ -146,34 +161,45 @@ def _alarms(
 
 
 def _of_twin(
-    view: View, twin: TwinRecord, alarms: list[AlarmGroup], marks: list[Value], *, is_checked: bool
+    view: View, twin: TwinRecord, alarms: list[AlarmGroup], marked: list[Mark], *, is_checked: bool
 ) -> TwinCondition:
     watching, silence = silences.watching(view, twin), silences.of_twin(view, twin)
     reasons = {
         Calm.RETIRED: twin.retired,
-        Calm.HIDDEN: _hides_alarms(view, twin),
+        Calm.HIDDEN: _is_hidden(view, twin, watching.values()),
         Calm.NOT_CHECKED: not (is_checked and all(_reads(view, twin, it) for it in watching)),
         Calm.EMPTY: silence and silence.since_us is None,
         Calm.STALE: silence,
         Calm.UNWATCHED: not watching,
     }
+    marked = [
+        it for it in marked if not twin.retired and view.visibility.reads(twin.twin_id, it.key)
+    ]
     has_moved = find_custody(view.state, twin.twin_id) is not None
     return TwinCondition(
         *(twin.twin_id, twin.model, twin.owner),
         leg=custody.of_twin(view, twin.twin_id, limit=1).items[0] if has_moved else None,
         alarms=tuple(alarms[:_NAMES_MAX]),
         has_more=len(alarms) > _NAMES_MAX,
-        marks=() if twin.retired else tuple(marks),
+        marks=tuple(marked),
+        closed=None if alarms or not marked else _last_closed(view, twin, marked[0]),
         calm=next(filter(reasons.get, reasons), Calm.CLEAR),
         silence=silence,
     )
 
 
-def _hides_alarms(view: View, twin: TwinRecord) -> bool:
+def _last_closed(view: View, twin: TwinRecord, mark: Mark) -> RaisedAlarm | None:
+    where = AlarmFilter(closed=True, twin_id=twin.twin_id, rule=mark.rule.partition("@")[0])
+    return next(iter(queries.page(view, where, limit=1).items), None)
+
+
+def _is_hidden(view: View, twin: TwinRecord, watching: Iterable[Condition]) -> bool:
+    """Returns whether the reader could miss an alarm or a mark, whether or not there is one."""
     if view.visibility.whole:
         return False
     denied = view.visibility.access(twin).policy.paths_with(Effect.REVOKE)
     paths = [EVENTS, *(it for it in denied if it.startswith(f"{EVENTS}/"))]
+    paths += [key for it in watching for key in marks.keys_of(it.rule)]
     return not all(view.visibility.reads(twin.twin_id, it) for it in paths)
 
 
@@ -184,43 +210,3 @@ def _reads(view: View, twin: TwinRecord, version: str) -> bool:
     rule, _, number = version.partition("@")
     inputs = access.inputs_for(view, twin.twin_id, rule, int(number))
     return access.reads_inputs(view, twin.twin_id, inputs)
-
-
-def _marked(view: View) -> Select[Any]:
-    """Returns a query for the twin and key of each readable mark."""
-    version = schema.rule_versions.c
-    newest = select(version.rule, version.version).order_by(version.height.desc())
-    newest = newest.where(version.text.contains("raise"), version.text.contains("set"))
-    rows = view.once(_marked, lambda: view.rows(newest.limit(_RULES_MAX)))
-    constants = [
-        (version_name(*row), key.removeprefix(_REPORTED), node.content)
-        for row in rows
-        if (condition := condition_of(view, *row)).names
-        for action in condition.rule.actions
-        for key, node in action.assignments
-        if node.name == "literal" and key.startswith(_REPORTED)
-    ]
-    it = alias(schema.properties, "marked").c
-    query = select(it.twin_id, (_REPORTED + it.path).label("key")).where(
-        it.path.in_(sorted({path for _, path, _ in constants})),
-        it.section == "reported",
-        (it.authors + " " + it.path).in_(sorted({f"{rule} {path}" for rule, path, _ in constants})),
-        rights.reads(view, it.twin_id, _REPORTED + it.path),
-    )
-    if not all(isinstance(value, str) and value.isprintable() for *_, value in constants):
-        return query
-    # Only so that the index of texts is used.
-    beginning = func.substr(it.text, literal_column("1"), literal_column(f"{schema.TEXT_PREFIX}"))
-    texts = sorted({value[: schema.TEXT_PREFIX] for *_, value in constants})
-    return query.where(it.text.is_not(None), beginning.in_(texts))
-
-
-def _marks(view: View, twin_ids: Sequence[str]) -> dict[str, list[Value]]:
-    query, by_key = _marked(view), dict[str, list[str]]()
-    for twin_id, key in view.rows(query.where(query.selected_columns.twin_id.in_(twin_ids))):
-        by_key.setdefault(key, []).append(twin_id)
-    marks = dict[str, list[Value]]()
-    for key, ids in sorted(by_key.items()):
-        for twin_id, value in fetching.readable_values(Moment.of(view), ids, key).items():
-            marks.setdefault(twin_id, []).append(value)
-    return marks

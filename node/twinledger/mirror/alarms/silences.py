@@ -1,43 +1,53 @@
 """Series without recent readings. No alarm about such a series does not mean that all is well.
 
-A series is *stale* once it has missed five readings at its mean interval, and at least an hour.
+A series is *stale* once it has missed five readings, and at least an hour. Its interval is its mean
+one, or that of its last day if this is shorter, and at most a week.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Double, Select, case, cast, select, tuple_
+from sqlalchemy import Double, Select, case, cast, func, or_, select, tuple_
 
 from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.names import TwinId
 from twinledger.mirror.alarms import coverage
 from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.tracks import condition_of
-from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading import path_values
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
 from twinledger.mirror.reading.filtering import model_scope
-from twinledger.mirror.reading.filtering.filters import EVERY_TWIN
+from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.sql import bindings, rights
 from twinledger.mirror.reading.sql.bindings import Bound
-from twinledger.mirror.reading.sql.periods import ALWAYS
+from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.binding import binding_rules
 from twinledger.twins.rules.definitions import FAMILY
+from twinledger.twins.rules.expressions import RELATED, Node, related_path
 
 _MISSED_READINGS: Final = 5
+_INTERVAL_US_MAX: Final = 7 * DAY_US
+_INPUTS_MAX: Final = 50
+_SMALL_FLEET: Final = 50
+_EXAMINED_MAX: Final = 50
 _SERIES_MAX: Final = 200
 _SUSPECTS_MAX: Final = 30
-_SILENT_MAX: Final = 6
+_SILENT_MAX: Final = 25
 _PRIVATE_MAX: Final = 2_000
 _TRACK: Final = episode_schema.tracks.c
 
 
 class Silence(NamedTuple):
-    """A series that is stale, with the time of its last reading; None if it never had one."""
+    """A value that is stale, with the time of its last reading; None if it is missing."""
 
+    twin_id: str
     key: str
     since_us: int | None
 
@@ -48,12 +58,14 @@ class Outlook(NamedTuple):
     Attributes:
         has_rules: Whether the ledger has a rule that raises alarms, and that binds some twin.
         sees_all: Whether the reader may read everything.
+        is_whole: Whether each twin was examined. In a large fleet, `silent` can miss some.
         silent: The first few twins with a stale or empty series that such a rule reads.
     """
 
     has_twins: bool
     has_rules: bool
     sees_all: bool
+    is_whole: bool
     silent: list[str]
 
 
@@ -68,7 +80,7 @@ class _Span(NamedTuple):
     def stale_us(self) -> int:
         length_us = self.latest_us - self.earliest_us
         interval_us = length_us // (self.samples - 1) if self.samples > 1 else DAY_US
-        return self.latest_us + max(_MISSED_READINGS * interval_us, HOUR_US)
+        return self.latest_us + max(_MISSED_READINGS * min(interval_us, _INTERVAL_US_MAX), HOUR_US)
 
 
 def condition_named(view: View, version: str) -> Condition:
@@ -85,17 +97,81 @@ def watching(view: View, twin: TwinRecord) -> dict[str, Condition]:
 
 
 def of_twin(view: View, twin: TwinRecord) -> Silence | None:
-    """Returns a watched series that is empty or stale; if none is watched, the last if stale."""
-    paths = {path for it in watching(view, twin).values() for path in it.paths}
-    watched = sorted(filter(is_series, paths))
-    spans = sorted(_spans(view, twin, watched), key=lambda it: -it.stale_us)
-    for path in () if twin.retired else watched or [it.key for it in spans[:1]]:
-        span = next((it for it in spans if it.key in _with_parents(path)), None)
-        if span and span.stale_us < view.visibility.time_us:
-            return Silence(span.key, span.latest_us)
-        if not span and view.visibility.reads(twin.twin_id, path):
-            return Silence(path, None)
-    return None
+    """Returns a watched value that is missing or stale; if none is watched, the last if stale."""
+    if twin.retired:
+        return None
+    inputs = sorted(
+        {it for rule in watching(view, twin).values() for it in _inputs(view, twin, rule)}
+    )
+    silent = (_silence(view, *it) for it in inputs[:_INPUTS_MAX])
+    if (silence := next(filter(None, silent), None)) or any(is_series(it[1]) for it in inputs):
+        return silence
+    last = max(_spans(view, twin.twin_id, []), key=lambda it: it.stale_us, default=None)
+    return Silence(*last[:2], last.latest_us) if last and _is_stale(view, last) else None
+
+
+def _inputs(view: View, twin: TwinRecord, rule: Condition) -> Iterator[tuple[str, str]]:
+    """Yields the twins and paths without which a rule is blind, as far as they may be read."""
+    optional = {*rule.silent, *_tested(rule.node)}
+    for path in (it for it in rule.paths if it not in optional):
+        pairs = [(str(twin.twin_id), path)]
+        if path.startswith(RELATED):
+            name, rest = related_path(path)
+            links = select(schema.relationships.c.target_id).limit(_INPUTS_MAX)
+            targets = [
+                it for (it,) in view.rows(links.filter_by(source_id=twin.twin_id, name=name))
+            ]
+            pairs = [
+                (it, rest) for it in targets if view.visibility.follows(twin.twin_id, name, it)
+            ]
+            if not targets:
+                pairs = [(twin.twin_id, RELATIONSHIP_PREFIX + name)]
+        yield from (it for it in pairs if view.visibility.reads(TwinId(it[0]), it[1]))
+
+
+def _tested(node: Node) -> Iterator[str]:
+    """Yields the paths of which an expression asks whether they exist."""
+    if node.name == "has":
+        yield from node.paths
+    for argument in node.arguments:
+        yield from _tested(argument)
+
+
+def _silence(view: View, twin_id: str, path: str) -> Silence | None:
+    if path.startswith(RELATIONSHIP_PREFIX):
+        return Silence(twin_id, path, None)
+    if not is_series(path):
+        (section, _, name), it = path.partition("/"), schema.properties.c
+        own = select(it.path).filter_by(twin_id=twin_id, section=section).limit(1)
+        is_part = (it.path > f"{name}/") & (it.path < f"{name}0")
+        has_parts = view.row(own.where(is_part | (it.path == name))) is not None
+        return (
+            None if has_parts or _has_value(view, twin_id, path) else Silence(twin_id, path, None)
+        )
+    span = max(_spans(view, twin_id, _with_parents(path)), key=lambda it: it.stale_us, default=None)
+    if span and _is_stale(view, span):
+        return Silence(twin_id, span.key, span.latest_us)
+    is_there = span and (span.key == path or _has_value(view, twin_id, path))
+    return None if is_there else Silence(twin_id, path, None)
+
+
+def _has_value(view: View, twin_id: str, path: str) -> bool:
+    return bool(path_values.of_twins(Moment.of(view), [twin_id], path))
+
+
+def _is_stale(view: View, span: _Span) -> bool:
+    """Looks at the last day too, since one old sample can make the mean interval long."""
+    age_us, day_us = view.visibility.time_us - span.latest_us, span.latest_us // DAY_US * DAY_US
+    if age_us <= HOUR_US or span.stale_us < view.visibility.time_us:
+        return age_us > HOUR_US
+    if bound := bindings.find(view, span.twin_id, span.key):
+        sums = fleet.sums(view, [bound], Period.of(day_us, day_us + DAY_US)).values()
+        count = sum(it.samples for it in sums)
+    else:
+        day = {"twin_id": span.twin_id, "period": "day", "from_us": day_us}
+        query = select(schema.totals.c["count"]).filter_by(**day)
+        count = view.scalar(query.filter_by(series=span.key.removeprefix(SERIES_PREFIX))) or 0
+    return count > 1 and age_us > _MISSED_READINGS * DAY_US // count
 
 
 def _with_parents(path: str) -> list[str]:
@@ -103,19 +179,19 @@ def _with_parents(path: str) -> list[str]:
     return [path.rsplit("/", cuts)[0] for cuts in range(path.count("/"))]
 
 
-def _spans(view: View, twin: TwinRecord, paths: Sequence[str]) -> Iterator[_Span]:
-    """Yields the readable series at some paths, or else any.
+def _spans(view: View, twin_id: str, keys: Sequence[str]) -> Iterator[_Span]:
+    """Yields the readable series with some keys, or else any.
 
     A private one whose newest period is hidden may have later readings, so it is not stale.
     """
-    series, keys = schema.series.c, {key for path in paths for key in _with_parents(path)}
+    series = schema.series.c
     key = SERIES_PREFIX + series.name
     query = select(series.twin_id, key, series["count"], series.earliest_us, series.latest_us)
-    query = query.where(series.twin_id == twin.twin_id, *[key.in_(sorted(keys))] * bool(keys))
+    query = query.where(series.twin_id == twin_id, *[key.in_(sorted(keys))] * bool(keys))
     rows = view.rows(query.order_by(series.latest_us.desc()).limit(_SERIES_MAX))
-    yield from (_Span(*it) for it in rows if view.visibility.reads(twin.twin_id, it[1]))
-    names = [it for it in bindings.keys_of_twin(view, twin.twin_id) if it in keys or not keys]
-    private = filter(None, (bindings.find(view, twin.twin_id, it) for it in names[:_SERIES_MAX]))
+    yield from (_Span(*it) for it in rows if view.visibility.reads(TwinId(twin_id), it[1]))
+    names = [it for it in bindings.keys_of_twin(view, twin_id) if it in keys or not keys]
+    private = filter(None, (bindings.find(view, twin_id, it) for it in names[:_SERIES_MAX]))
     yield from _private_spans(view, [*private])
 
 
@@ -130,7 +206,7 @@ def _private_spans(view: View, private: Sequence[Bound]) -> Iterator[_Span]:
 
 
 def outlook(view: View) -> Outlook:
-    """Returns the outlook. Queries name the suspects, and `of_twin` decides."""
+    """Examines each twin of a small fleet. In a large one, queries name the suspects."""
     version = schema.rule_versions.c
     raising = select(version.rule, version.version).where(version.text.contains("raise "))
     tracks = select(_TRACK.twin_id, _TRACK.peak_path).where(_TRACK.until_height == 0)
@@ -139,12 +215,19 @@ def outlook(view: View) -> Outlook:
         private = [row for it in files for row in it.execute(tracks.limit(_PRIVATE_MAX))]
     tracks = tracks.where(tuple_(_TRACK.rule, _TRACK.rule_version).in_(raising))
     first = view.row(tracks.limit(1))
-    suspects = chain(_stale(view, tracks), _stale_in_private(view, private), _empty(view, raising))
-    twins = (view.twin(it) for it in dict.fromkeys(suspects))
+    ids = Selection.of(view, Filter(retired=False)).ids().limit(_SMALL_FLEET + 1)
+    suspects: Iterable[str] = sorted(it for (it,) in view.rows(ids))
+    if not (is_whole := len([*suspects]) <= _SMALL_FLEET):
+        suspects = chain(
+            _stale(view, tracks), _stale_in_private(view, private), _empty(view, raising)
+        )
+    twins = (view.twin(it) for it in islice(dict.fromkeys(suspects), _EXAMINED_MAX))
     silent = (str(it.twin_id) for it in twins if watching(view, it) and of_twin(view, it))
     named = [*islice(silent, _SILENT_MAX)]
     has_twins = bool(Selection.of(view, EVERY_TWIN).count(1))
-    return Outlook(has_twins, bool(first or private or named), view.visibility.whole, named)
+    return Outlook(
+        has_twins, bool(first or private or named), view.visibility.whole, is_whole, named
+    )
 
 
 def _stale(view: View, tracks: Select[Any]) -> list[str]:
@@ -153,10 +236,14 @@ def _stale(view: View, tracks: Select[Any]) -> list[str]:
     # As doubles, since the difference of two stated times may not fit in 64 bits.
     age_us = view.visibility.time_us - cast(series.latest_us, Double)
     length_us = cast(series.latest_us, Double) - series.earliest_us
+    interval_us = case((gaps > 0, length_us / gaps), else_=float(DAY_US))
+    is_read = select(schema.rule_inputs).filter_by(rule=_TRACK.rule, version=_TRACK.rule_version)
+    beginning = func.substr(schema.rule_inputs.c.path + "/", 1, func.length(key) + 1)
+    is_read = is_read.where(beginning == key + "/").correlate_except(schema.rule_inputs)
     query = select(series.twin_id).where(
         series.latest_us < view.visibility.time_us - HOUR_US,
-        age_us > _MISSED_READINGS * case((gaps > 0, length_us / gaps), else_=float(DAY_US)),
-        tracks.where(_TRACK.twin_id == series.twin_id, _TRACK.peak_path == key).exists(),
+        or_(age_us > _MISSED_READINGS * interval_us, age_us > _MISSED_READINGS * _INTERVAL_US_MAX),
+        tracks.where(_TRACK.twin_id == series.twin_id, is_read.exists()).exists(),
         ~select(schema.twins).filter_by(twin_id=series.twin_id, retired=True).exists(),
         rights.reads(view, series.twin_id, key),
     )

@@ -134,13 +134,6 @@ def rates(
     return tuple(result)
 
 
-def samples_since(view: View, time_us: int) -> int | None:
-    """Returns how many samples were recorded from a time on; None unless the reader reads all."""
-    block = schema.blocks.c
-    query = select(_sum(block.samples)).where(block.time_us >= time_us, block.height <= view.height)
-    return int(view.scalar(query)) if view.visibility.whole else None
-
-
 def _sum(column: Sql) -> Sql:
     return func.coalesce(func.sum(column), 0)
 

@@ -7,8 +7,9 @@ from twinledger.mirror.alarms import conditions, silences
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.conditions import Calm, TwinCondition
-from twinledger.mirror.episodes.alarm_rows import Kind
-from twinledger.mirror.reading.answers import Value
+from twinledger.mirror.alarms.marks import Mark
+from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind
+from twinledger.mirror.episodes.conditions import is_sampled
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
 from twinledger.portal.explorer.acting.wording import capital, without_versions
@@ -18,7 +19,10 @@ from twinledger.twins.rules.expressions import Node
 
 _CALM: Final = {
     Calm.RETIRED: ("Retired", "It takes no more changes."),
-    Calm.HIDDEN: ("Alarms hidden", "You may not read all of its alarms. Ask its owner."),
+    Calm.HIDDEN: (
+        "Condition hidden",
+        "You may not read all of its alarms and values. Ask its owner.",
+    ),
     Calm.NOT_CHECKED: ("Not checked", "Some readings are not checked for you, or not yet."),
     Calm.EMPTY: ("No readings", "So its rules cannot raise an alarm about them."),
     Calm.STALE: ("No recent readings", "Check its device, or upload its readings."),
@@ -34,16 +38,31 @@ _COMPARISONS: Final = {
     "==": "at",
     "!=": "other than",
 }
-_STATUS: Final = {"over": "it has ended", "still holds": "still going on"}
+_STATUS: Final = {
+    "over": "it has ended",
+    "still holds": "still going on",
+    "corrected": "readings were corrected",
+}
 _JUNCTIONS: Final = {"&&": " and ", "||": " or "}
 
 
+class Trigger(NamedTuple):
+    """What a rule looks for, such as `Temperature above 8 °C`; empty unless it is that simple.
+
+    Unless it watches only one value, an episode's peak may be of one that was in order.
+    """
+
+    text: str = ""
+    is_one_value: bool = False
+    duration_us: int = 0
+
+
 class Described(NamedTuple):
-    """A condition with its model's words. `triggers` has each rule's condition, if it is short."""
+    """A condition with its model's words. `triggers` has each rule's condition."""
 
     condition: TwinCondition
     model: Vocabulary
-    triggers: Mapping[str, str]
+    triggers: Mapping[str, Trigger]
 
 
 def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, Described]:
@@ -52,22 +71,25 @@ def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, Described]:
     for twin_id, it in conditions.of_twins(view, twin_ids).items():
         model = vocabulary.of_model(view, it.model)
         alarms = [each.latest or each.newest for each in it.alarms]
-        triggers = {x.rule: trigger(view, x, model) for x in alarms if x.rule}
+        triggers = {x.rule: trigger(view, x, model) for x in (*alarms, it.closed) if x and x.rule}
         result[twin_id] = Described(it, model, triggers)
     return result
 
 
-def trigger(view: View, alarm: RaisedAlarm, model: Vocabulary) -> str:
-    """Returns `Temperature above 8 °C`; nothing if the alarm's rule is not as simple as that."""
+def trigger(view: View, alarm: RaisedAlarm, model: Vocabulary) -> Trigger:
+    """Returns what an alarm's rule looks for."""
     if not alarm.rule or alarm.explanation:
-        return ""
+        return Trigger()
     rule = silences.condition_named(view, alarm.rule)
+    is_one_value = len(rule.paths) == 1 or sum(map(is_sampled, rule.paths)) == 1
     if alarm.episode and alarm.episode.unit != model.unit(rule.peak_path):
-        return ""  # its limit is in the unit of an earlier model
+        return Trigger(
+            "", is_one_value, rule.duration_us
+        )  # its limit is in the unit of an earlier model
     parts = [f"no {model.name(each)}" for each in rule.silent]
     if not parts or rule.node.name != "literal":
         parts.append(_clause(rule.node, model, "&&" if parts else ""))
-    return " and ".join(parts) if all(parts) else ""
+    return Trigger(" and ".join(parts) if all(parts) else "", is_one_value, rule.duration_us)
 
 
 def _clause(node: Node, model: Vocabulary, junction: str) -> str:
@@ -112,12 +134,13 @@ def headline(it: Described) -> str:
     return " · ".join(map(capital, parts)) or _CALM[condition.calm][0]
 
 
-def _mark(model: Vocabulary, mark: Value) -> str:
+def _mark(model: Vocabulary, mark: Mark) -> str:
     return f"{model.name(mark.key)}: {model.value(mark.key, mark.value)}"
 
 
-def cause(alarm: RaisedAlarm, why: str) -> str:
-    """Returns what happened, when and how it stands. `why` is the result of `trigger`."""
+def cause(alarm: RaisedAlarm, trigger: Trigger) -> str:
+    """Returns what happened, when, and how it stands."""
+    why, is_one_value, _ = trigger
     if alarm.explanation:
         return f"{without_versions(alarm.explanation)} Since {words.moment(alarm.time_us)}."
     text = why or words.relationship(alarm.name)
@@ -125,23 +148,35 @@ def cause(alarm: RaisedAlarm, why: str) -> str:
         in_total = " in total" * (spell.is_sum or alarm.kind is Kind.TOTAL)
         text += f" for {alarm_sentences.length(spell.held_us)}{in_total}" * bool(spell.held_us)
         text += f" {'since' if alarm.holds else 'from'} {words.moment(spell.start_us)}"
-        if spell.peak is not None:
+        if spell.peak is not None and is_one_value:
             text += f", at worst {words.exact(spell.peak, spell.unit)}"
     else:
         text += "" if alarm.value is None else f" ({words.value(alarm.value)})"
         text += f" on {words.moment(alarm.time_us)}"
-    return f"{capital(text)}{status(alarm)}."
+    if alarm.holds and alarm.state is AlarmState.OPEN:
+        return f"Still going on: {text}{status(alarm, 'still holds')}."
+    refuted = " As corrected, that is too little for its rule." * _is_corrected_away(alarm, trigger)
+    return f"{capital(text)}{status(alarm)}.{refuted}"
 
 
-def status(alarm: RaisedAlarm) -> str:
+def _is_corrected_away(alarm: RaisedAlarm, trigger: Trigger) -> bool:
+    spell = alarm.episode
+    if alarm.correction is None or alarm.holds:
+        return False
+    is_split = spell is not None and spell.is_sum and alarm.kind is Kind.EPISODE
+    return spell is None or is_split or spell.held_us < trigger.duration_us
+
+
+def status(alarm: RaisedAlarm, without: str = "") -> str:
     """Returns ` (still going on, corrected)` or the like, or nothing."""
-    text = ", ".join(_STATUS.get(it, it) for it in alarm_sentences.status(alarm).split(", "))
+    remarks = (it for it in alarm_sentences.status(alarm).split(", ") if it != without)
+    text = ", ".join(_STATUS.get(it, it) for it in remarks)
     return text and f" ({text})"
 
 
 def _alarm_cause(it: Described, group: AlarmGroup) -> str:
     alarm = group.latest or group.newest
-    text = cause(alarm, it.triggers.get(alarm.rule or "", ""))
+    text = cause(alarm, it.triggers.get(alarm.rule or "", Trigger()))
     return text if group.count == 1 else f"{text} {group.count:,} such alarms are open."
 
 
@@ -150,7 +185,9 @@ def causes(it: Described, *, of_alarms: bool = True) -> Iterator[str]:
     condition = it.condition
     yield from (_alarm_cause(it, each) for each in condition.alarms if of_alarms)
     raising = {(each.latest or each.newest).rule for each in condition.alarms}
-    for mark in (each for each in condition.marks if each.origin.authors[0] not in raising):
+    if closed := condition.closed:
+        yield f"{cause(closed, it.triggers[closed.rule or ''])} That alarm was closed."
+    for mark in (each for each in condition.marks if each.rule not in raising):
         when, name = words.moment(mark.time_us), it.model.name(mark.key)
         yield f"A rule set {name} on {when}. It stays so until somebody changes it."
     if report := condition.report:
@@ -158,16 +195,31 @@ def causes(it: Described, *, of_alarms: bool = True) -> Iterator[str]:
         yield f"Its owner reported that on {words.moment(report.origin.block_time_us)}{reason}"
     if silence := condition.silence:
         since = "yet" if silence.since_us is None else f"since {words.moment(silence.since_us)}"
-        yield f"No reading of {it.model.name(silence.key)} {since}."
+        source = "" if silence.twin_id == condition.twin_id else f" from {silence.twin_id}"
+        yield f"No reading of {it.model.name(silence.key)}{source} {since}."
 
 
 def holder(it: Described) -> str:
     """Returns who has the thing and since when, and its owner if that is another."""
     leg, owner = it.condition.leg, it.condition.owner
-    since = f" since {words.moment(leg.from_us)}" if leg and leg.from_us is not None else ""
+    since = f", since {words.moment(leg.from_us)}" if leg and leg.from_us is not None else ""
     if leg is None or leg.member == owner:
-        return f"With its owner {owner}{since}."
-    return f"With {leg.member}{since}. Owner: {owner}."
+        return f"Now with its owner {owner}{since}."
+    return f"Now with {leg.member}{since}. Owner: {owner}."
+
+
+def next_step(it: Described) -> str:
+    """Returns what somebody should do about a troubled twin; nothing for any other."""
+    condition = it.condition
+    member = condition.leg.member if condition.leg else condition.owner
+    alarms = [each.latest or each.newest for each in condition.alarms]
+    if any(each and each.holds for each in (*alarms, condition.closed)):
+        return f"have {member} check it now."
+    if condition.report:
+        return f"find it with {member}, or take it over."
+    steps = ["close the alarm"] * bool(alarms)
+    steps += [f"change {it.model.name(each.key)}" for each in condition.marks[:1]]
+    return f"inspect it; if it is in order, {' and '.join(steps)}." if steps else ""
 
 
 def _state(it: Described) -> str:
@@ -198,8 +250,9 @@ def entry(it: Described) -> None:
                 mark(it)
             for each in causes(it):
                 elements.line(each)
-            elements.note(" ".join([holder(it), *_earlier_holders(it.condition)]))
-        address, label = elements.address(f"/twins/{twin_id}"), "Look into it"
+            holders = " ".join([*_earlier_holders(it.condition), holder(it)])
+            elements.note(f"{holders} Next: {next_step(it)}")
+        address, label = elements.address(f"/twins/{twin_id}"), "Open"
         elements.link(label, address, "button", aria_label=f"{label}: {twin_id}")
 
 
@@ -209,3 +262,5 @@ def banner(it: Described) -> None:
     Tag("h2", "state", headline(it), data_state=_state(it))
     advice = [_CALM[calm][1]] * (not it.condition.is_troubled or calm is Calm.HIDDEN)
     elements.line(" ".join([*causes(it, of_alarms=False), *advice, holder(it)]))
+    if step := next_step(it):
+        elements.line(f"Next: {step}", "name")

@@ -45,16 +45,14 @@ class SavedViews:
         self._links = Tag("div", "chips kinds region", role="group", aria_label="Saved views")
         ui.timer(0, self._show, once=True)
 
-    def form(self) -> None:
-        """Adds the form that saves or deletes the present view."""
-        with Tag("form", "filters") as form:
+    def fields(self) -> None:
+        """Adds a form's field `view` with its buttons. The form's handler calls `save`."""
+        with elements.line(classes="filters"):
             name = self._visit.parameter("view")
-            elements.field("Name of this view", "view", name, maxlength=_NAME_MAX, required=True)
+            elements.field("Name of this view", "view", name, maxlength=_NAME_MAX)
             Tag("button", "button", "Save", type="submit")
             if name:
                 elements.button("Delete", lambda: self._store(name[:_NAME_MAX], None))
-        script = "(event) => { event.preventDefault(); emit(event.target.elements.view.value) }"
-        form.on("submit", lambda event: self._save(str(event.args)), js_handler=script)
         self._status = Tag("div", "note", role="status")
         self._status.write("This browser keeps it. To pass it on, copy the page's address.")
 
@@ -73,22 +71,27 @@ class SavedViews:
                 is_current = name == self._visit.parameter("view")
                 elements.link(name, address, "chip saved", aria_current=is_current or None)
 
-    async def _save(self, name: str) -> None:
-        if name := forms.one_line(name)[:_NAME_MAX]:
-            await self._store(name, {key: self._visit.parameter(key) for key in PARAMETERS})
+    async def save(self, name: str, columns: str) -> None:
+        """Saves the present view with other columns, and opens it."""
+        parameters = {key: self._visit.parameter(key) for key in PARAMETERS} | {"columns": columns}
+        if not (name := forms.one_line(name)[:_NAME_MAX]):
+            self._status.write("Give the view a name.")
+        elif await self._store(name, parameters):
+            self._visit.go_to(elements.address("/twins", parameters | {"view": name}))
 
-    async def _store(self, name: str, parameters: dict[str, str] | None) -> None:
+    async def _store(self, name: str, parameters: dict[str, str] | None) -> bool:
         views = {key: it for key, it in (await self._read()).items() if key != name}
         views |= {name: parameters} if parameters else {}
         text = json.dumps(views)
         if len(views) > _VIEWS_MAX or len(text) > _STORED_MAX:
             self._status.write(f"Not saved: you have {len(views) - 1} views. Delete one first.")
-            return
+            return False
         storing = f"localStorage.setItem({self._key}, {json.dumps(text)})"
         script = f"try {{ {storing}; return true }} catch {{ return false }}"
         if not await self._client.run_javascript(script, timeout=_ANSWER_S):
             self._status.write("This browser keeps nothing. Bookmark the page instead.")
-            return
+            return False
         self._visit.remember(view=name if parameters else None)
         self._status.write(f"“{name}” is {'saved' if parameters else 'deleted'}.")
         self._draw(views)
+        return True

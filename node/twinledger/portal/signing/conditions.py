@@ -20,8 +20,9 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, refuse, value_to_json
 from twinledger.ledger.names import TwinId, member_of
-from twinledger.mirror.alarms import coverage, offered_alarms
+from twinledger.mirror.alarms import coverage, marks, offered_alarms
 from twinledger.mirror.alarms.answers import RaisedAlarm
+from twinledger.mirror.alarms.marks import Mark
 from twinledger.mirror.alarms.offered_alarms import Offered
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import ApprovalDetail, Standing
@@ -107,6 +108,7 @@ class OfferedTwin:
         has_other_values: Whether values are left out, as large, private or hidden ones are.
         parts_left: The twins that it contains, and that are not handed over with it.
         stays_with: In a sale, the member that keeps the thing, if that is not the buyer.
+        marks: The constants that rules set together with an alarm, even if that is closed.
     """
 
     twin_id: str
@@ -118,6 +120,7 @@ class OfferedTwin:
     has_other_values: bool = False
     parts_left: tuple[str, ...] = ()
     stays_with: str | None = None
+    marks: tuple[OfferedValue, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +178,10 @@ def _inspection(
     if any(_may_hide_readings(view, each) for each in offered if each.move.twin_id in unsure):
         warnings.append(_UNSEEN)
     height = max((each.alarm_height for each in conditions.values()), default=0)
-    twins = tuple(_twin(each, conditions.get(each.move.twin_id)) for each in offered)
+    marked = marks.of_twins(view, [each.move.twin_id for each in offered])
+    twins = tuple(
+        _twin(it, conditions.get(it.move.twin_id), marked[it.move.twin_id]) for it in offered
+    )
     return Inspection(f"{height}-{_digest(offered)}", twins, tuple(warnings))
 
 
@@ -209,11 +215,13 @@ def _disclosed(
     return conditions
 
 
-def _twin(offered: Offered, condition: TwinCondition | None) -> OfferedTwin:
+def _twin(offered: Offered, condition: TwinCondition | None, marked: list[Mark]) -> OfferedTwin:
     move, twin, rights, own = offered
     alarms = {it.name: OfferedAlarm(it.name, count, it.time_us, it) for it, count in own}
     model = twin.model if rights.shows(twin) else ""
     result = OfferedTwin(move.twin_id, model, move.container or None, tuple(alarms.values()))
+    readable = (it for it in marked if rights.reads(TwinId(twin.twin_id), it.key))
+    result = replace(result, marks=tuple(OfferedValue(*it[:3]) for it in readable))
     if condition is None:
         return result
     for each in condition.alarms:

@@ -45,14 +45,14 @@ def test_a_twin_is_clear_only_if_a_rule_watches_recent_readings(box):
     assert ask(box, silences.outlook).silent == ["box"]
     box.send(RECENT)
     assert (condition(box).calm, condition(box).is_troubled) == (Calm.CLEAR, False)
-    assert ask(box, silences.outlook) == (True, True, True, [])
+    assert ask(box, silences.outlook) == (True, True, True, True, [])
 
 
 def test_fresh_readings_of_another_series_do_not_hide_a_stale_watched_one(public):
     public.adopt()
     public.send([(0, 4.0), (10, 4.0)])
     public.send(RECENT, series="speed")
-    assert condition(public).silence == ("telemetry/heat", at(10))
+    assert condition(public).silence == ("box", "telemetry/heat", at(10))
 
 
 @pytest.mark.parametrize(("days", "silent"), [(3, []), (6, ["box"])])
@@ -91,7 +91,7 @@ def test_a_hidden_alarm_or_mark_changes_nothing_that_its_reader_gets(box):
     box.send(spell(NOW - 19, 15))
     assert troubled(box) == ["box"]
     assert (words_of(box, identity=GUEST), troubled(box, identity=GUEST)) == before
-    assert before == (["Alarms hidden"], [])
+    assert before == (["Condition hidden"], [])
 
 
 def test_a_mark_outlasts_its_alarm_until_somebody_changes_it(public):
@@ -102,7 +102,8 @@ def test_a_mark_outlasts_its_alarm_until_somebody_changes_it(public):
     assert cause.startswith("Heat above 8 for 20 minutes from ")
     assert cause.endswith(", at worst 12 (it has ended).")
     public.run(op.close_alarm("box", "warm", condition(public).alarms[0].newest.version))
-    assert (words_of(public)[0], troubled(public)) == ("Quality: quarantined", ["box"])
+    assert words_of(public)[:2] == ["Quality: quarantined", f"{cause} That alarm was closed."]
+    assert troubled(public) == ["box"]
     public.run(op.update_twin("box", set={"quality": "released"}))
     assert (words_of(public), troubled(public)) == (["No open alarm"], [])
 
@@ -160,7 +161,7 @@ def test_the_list_refuses_a_cursor_of_another_order(public):
     [
         ("telemetry.heat > 8 || telemetry.heat < 2", "Heat outside 2 to 8 "),
         ("telemetry.heat > 8 || telemetry.heat <= 2", "Heat above 8 or heat at or below 2 "),
-        ("telemetry.heat > 8 && (telemetry.heat < 20 || telemetry.heat > 30)", "Warm "),
+        ("telemetry.heat > 8 && (telemetry.heat <= 20 || telemetry.heat > 30)", "Warm "),
         ("telemetry.heat * 2 > 8", "Warm "),
     ],
 )
@@ -168,3 +169,99 @@ def test_a_cause_is_worded_only_if_that_cannot_mislead(public, text, expected):
     public.adopt(f"when {text} then raise warm")
     public.send(spell(NOW - 3, 2))
     assert words_of(public)[1].startswith(expected)
+
+
+@pytest.fixture(params=[50, 0], ids=["small", "large"])
+def silent(request, public, monkeypatch):
+    """Returns the twins that the overview names, by examining all or by its queries."""
+    monkeypatch.setattr(silences, "_SMALL_FLEET", request.param)
+    return lambda: ask(public, silences.outlook).silent
+
+
+def test_any_series_that_a_rule_reads_can_be_stale(public, silent):
+    public.adopt("when telemetry.heat > 8 || telemetry.wet > 80 then raise bad")
+    public.send(RECENT)
+    public.send([(0, 4.0), (10, 4.0)], series="wet")
+    assert (condition(public).silence.key, silent()) == ("telemetry/wet", ["box"])
+
+
+def test_a_field_is_missing_stale_or_recent_with_its_series(public, silent):
+    public.adopt("when telemetry.env.heat > 8 then raise warm")
+    public.send([(0, {"heat": 4.0}), (10, {"heat": 4.0})], series="env")
+    assert (condition(public).calm, silent()) == (Calm.STALE, ["box"])
+    public.send([(NOW - 10, {"wet": 4.0})], series="env")
+    assert condition(public).calm is Calm.EMPTY
+    public.send([(NOW, {"heat": 4.0})], series="env")
+    assert (condition(public).calm, silent()) == (Calm.CLEAR, [])
+
+
+def test_a_rule_without_its_limit_or_its_probe_is_not_called_clear(public):
+    public.adopt("when related(probe).telemetry.heat > reported.limit then raise warm")
+    public.run(op.create_twin("p1"), op.relate("box", "probe", "p1"))
+    assert condition(public).silence == ("box", "reported/limit", None)
+    public.run(op.update_twin("box", set={"limit": 8}))
+    assert words_of(public) == ["No readings", "No reading of heat from p1 yet."]
+    public.send(RECENT, twin_id="p1")
+    assert condition(public).calm is Calm.CLEAR
+    public.run(op.unrelate("box", "probe", "p1"))
+    assert condition(public).calm is Calm.EMPTY
+
+
+def test_a_value_whose_presence_a_rule_tests_may_be_missing(public):
+    public.adopt("when has(reported.fault) && telemetry.heat > 8 then raise warm")
+    public.send(RECENT)
+    assert condition(public).calm is Calm.CLEAR
+
+
+def test_one_old_sample_does_not_hide_a_silence(box):
+    box.adopt()
+    box.send([(-400 * 24 * 60, 4.0)])
+    box.send([(100 + it, 4.0) for it in range(60)])
+    assert condition(box).calm is Calm.STALE
+
+
+def test_rules_that_bind_no_twin_neither_make_nor_hide_a_mark(public, monkeypatch):
+    monkeypatch.setattr(conditions, "_RULES_MAX", 2)
+    public.adopt(QUARANTINE)
+    public.send(spell(NOW - 30, 20))
+    public.run(op.close_alarm("box", "warm", condition(public).alarms[0].newest.version))
+    for name in "abc":
+        public.adopt(QUARANTINE, name=name, scope='model "Other"')
+    assert ask(public, conditions.troubled) == (["box"], False, [])
+    monkeypatch.setattr(conditions, "_RULES_MAX", 1)
+    assert ask(public, conditions.troubled).doubts == [conditions.TOO_MANY]
+
+
+def test_a_reader_who_could_miss_a_mark_is_told_so(public):
+    public.adopt(QUARANTINE)
+    public.send(RECENT)
+    let_guest_read(public, "event", "telemetry")
+    assert condition(public, identity=GUEST).calm is Calm.HIDDEN
+
+
+def test_one_twin_with_many_alarms_does_not_push_another_off_the_list(public):
+    public.run(op.create_twin("other"), op.raise_event("other", "leak"))
+    public.run(*(op.raise_event("box", f"fault{it}") for it in range(9)))
+    assert ask(public, conditions.troubled, limit=2) == (["box", "other"], False, [])
+
+
+def test_the_worst_value_is_left_out_if_it_may_be_of_a_series_that_was_in_order(public):
+    public.adopt("when telemetry.heat > 8 || telemetry.wet > 80 then raise bad")
+    public.send(RECENT[:1])
+    public.send([(NOW - 10, 99.0), (NOW, 50.0)], series="wet")
+    assert "worst" not in words_of(public)[1]
+
+
+def test_an_alarm_that_a_correction_has_split_is_not_worded_as_confirmed(public):
+    public.adopt()
+    public.send(spell(NOW - 30, 15))
+    public.settle()
+    public.change(NOW - 23, 12.0, 4.0)
+    assert words_of(public)[1].endswith("As corrected, that is too little for its rule.")
+
+
+def test_the_list_puts_a_silent_twin_behind_the_troubled_ones(public):
+    public.adopt()
+    public.run(op.create_twin("a"), op.create_twin("z"), op.raise_event("z", "leak"))
+    query = twin_table.Query([], twin_table.BY_CONDITION, [], False, None)
+    assert [it.id for it in ask(public, twin_table.load, query).page.items] == ["z", "box", "a"]

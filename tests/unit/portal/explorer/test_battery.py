@@ -289,5 +289,4 @@ def test_a_block_says_which_later_one_was_signed(fleet: Mirrored):
 def test_the_days_of_the_overview_begin_at_the_viewers_midnight(fleet: Mirrored):
     (day,) = ask(fleet, overview.rates, every_us=DAY_US, periods=1, offset_us=9 * HOUR_US)
     assert day.from_us % DAY_US == 15 * HOUR_US
-    assert ask(fleet, overview.samples_since, day.from_us) == day.samples == 9
-    assert ask(fleet, overview.samples_since, day.from_us, by=GUEST) is None
+    assert day.samples == 9

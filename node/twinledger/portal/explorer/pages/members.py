@@ -45,18 +45,6 @@ _DELEGATES_MAX: Final = 5
 _REASON_MAX: Final = 160
 
 
-def entry(visit: Visit, member: Member, newest: BlockSummary) -> None:
-    """Adds a member with its nodes, and whether it signed the newest block."""
-    with elements.line(classes="entry"):
-        with elements.line(classes="grows"):
-            elements.link(
-                member.name, elements.address("/members", {"member": member.name}), "name"
-            )
-            nodes = [f"{node.node_id}{_node_remarks(visit, node)}" for node in member.nodes]
-            elements.note("; ".join(nodes) or "has no node")
-        _signature(visit, member, newest)
-
-
 def _expiry_us(node: Node) -> int:
     return max((each.valid_until_us for each in node.certificates), default=0)
 

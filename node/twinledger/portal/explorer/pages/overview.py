@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 from twinledger.mirror.alarms import conditions as alarm_conditions
 from twinledger.mirror.alarms import coverage, silences
 from twinledger.mirror.alarms.conditions import Troubled
+from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import history, overview
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, updates, viewer_zone
@@ -33,6 +34,10 @@ def _attention(view: View) -> _Attention:
     return _Attention(troubled, [*first.values()], silences.outlook(view))
 
 
+def _counts(view: View, progress: Progress) -> tuple[overview.Overview, str]:
+    return overview.overview(view, progress), "public " * view.has_private_series + "reading"
+
+
 def _recent(view: View) -> list[updates.Update]:
     return updates.described(view, history.recent(view, limit=_RECENT))
 
@@ -45,7 +50,7 @@ async def show(visit: Visit) -> None:
     inbox_link = Region("your inbox", lambda: visit.ask(waiting.find), inbox.overview_link)
     figures = Region(
         "the numbers",
-        lambda: visit.ask(overview.overview, visit.mirror.follower.progress),
+        lambda: visit.ask(_counts, visit.mirror.follower.progress),
         _figures,
     )
     questions = Region("questions", lambda: visit.ask(compare.invitations), _questions, "")
@@ -60,24 +65,32 @@ async def show(visit: Visit) -> None:
         visit.follow(region.keep_up)
 
 
+def _headline(troubled: Troubled, outlook: silences.Outlook) -> tuple[str, str]:
+    """Returns the first words of the page, and the state that they stand for."""
+    if twin_ids := troubled.twin_ids:
+        count = f"{'At least ' * troubled.has_more}{plural(len(twin_ids), 'twin')}"
+        return f"{count} need{'s' * (len(twin_ids) == 1)} attention", "trouble"
+    cases = (
+        (not outlook.has_twins, "There are no twins that you may read", "empty"),
+        (outlook.silent, "No open alarm, but some readings are missing", "stale"),
+        (troubled.doubts, "No open alarm, but not all is checked", "not_checked"),
+        (not outlook.has_rules, "No open alarm, and no rule that raises one", "unwatched"),
+        (not outlook.sees_all, "No open alarm that you may read", "hidden"),
+        (
+            not outlook.is_whole,
+            "No open alarm, but not every twin's readings were examined",
+            "unwatched",
+        ),
+    )
+    return next(
+        ((title, state) for fits, title, state in cases if fits), ("No open alarm", "clear")
+    )
+
+
 def _draw_attention(attention: _Attention) -> None:
-    (twin_ids, has_more, doubts), first, outlook = attention
-    count = f"{'At least ' * has_more}{plural(len(twin_ids), 'twin')}"
+    (twin_ids, _, doubts), first, outlook = attention
+    title, state = _headline(attention.troubled, outlook)
     with elements.card(classes="condition"):
-        if twin_ids:
-            title, state = f"{count} need{'s' * (len(twin_ids) == 1)} attention", "trouble"
-        elif not outlook.has_twins:
-            title, state = "There are no twins that you may read", "empty"
-        elif outlook.silent:
-            title, state = "No open alarm, but some readings are missing", "stale"
-        elif doubts:
-            title, state = "No open alarm, but not all is checked", "not_checked"
-        elif not outlook.has_rules:
-            title, state = "No open alarm, and no rule that raises one", "unwatched"
-        elif not outlook.sees_all:
-            title, state = "No open alarm that you may read", "hidden"
-        else:
-            title, state = "No open alarm", "clear"
         elements.Tag("h2", "state", title, data_state=state)
         for each in first:
             conditions.entry(each)
@@ -101,7 +114,8 @@ def _silent(twin_ids: list[str]) -> None:
         elements.text(" and others." if twin_ids[_SILENT_NAMED:] else ".")
 
 
-def _figures(summary: overview.Overview) -> None:
+def _figures(answer: tuple[overview.Overview, str]) -> None:
+    summary, counted = answer
     counts = summary.counts
     for alarm in summary.alarms:
         if alarm.kind not in ("mirror_waiting", "mirror_behind"):  # the frame says those
@@ -112,7 +126,7 @@ def _figures(summary: overview.Overview) -> None:
             elements.figure(f"{counts.twins:,}", noun(counts.twins, "twin") + retired)
         if counts.samples:
             with elements.link("", "/compare", "card"):
-                elements.figure(f"{counts.samples:,}", noun(counts.samples, "public reading"))
+                elements.figure(f"{counts.samples:,}", noun(counts.samples, counted))
         if links := counts.relationships:
             with elements.link("", "/graph", "card"):
                 elements.figure(f"{links:,}", noun(links, "relationship"))

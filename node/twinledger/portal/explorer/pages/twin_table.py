@@ -8,7 +8,8 @@ from typing import Final, NamedTuple
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, twin_name
-from twinledger.mirror.alarms.conditions import Troubled, troubled
+from twinledger.mirror.alarms import silences
+from twinledger.mirror.alarms.conditions import TOO_MANY, Troubled, troubled
 from twinledger.mirror.reading import path_values, twins
 from twinledger.mirror.reading.answers import ListedTwin, Page, Value, is_series
 from twinledger.mirror.reading.filtering import filters
@@ -55,7 +56,8 @@ def load(view: View, query: Query) -> Table:
     brief = replace(view.briefly(), budget=Budget(items=INT_MAX))
     listing = partial(twins.page, brief, columns=query.columns, limit=_PAGE)
     if query.sort == BY_CONDITION:
-        twin_ids, cursor = _troubled_first(view, where, urgent.twin_ids, query.after)
+        first = [*dict.fromkeys([*urgent.twin_ids, *_silent(view, where)])]
+        twin_ids, cursor = _troubled_first(view, where, first, query.after)
         page = listing(replace(where, twin_ids=tuple(twin_ids)) if twin_ids else where)
         items = [it for each in twin_ids for it in page.items if it.id == each]
         page = replace(page, items=tuple(items), next=cursor)
@@ -63,6 +65,11 @@ def load(view: View, query: Query) -> Table:
         page = listing(where, sort=query.sort, after=query.after)
     described = conditions.of_twins(view, [each.id for each in page.items])
     return Table(query, page, twins.count(view, where, most=_COUNTED_MAX), urgent, described)
+
+
+def _silent(view: View, where: filters.Filter) -> list[str]:
+    silent = silences.outlook(view).silent
+    return sorted(twins.among(view, where, silent)) if silent else []
 
 
 def _troubled_first(
@@ -86,7 +93,7 @@ def _troubled_first(
 
 def draw(visit: Visit, table: Table) -> None:
     """Adds the table, with its count and the links to its file and its next page."""
-    elements.warnings(table.page.warnings)
+    elements.warnings([*table.page.warnings, *{TOO_MANY} & {*table.troubled.doubts}])
     with elements.card():
         if table.page.items:
             _rows(visit, table)
@@ -105,7 +112,7 @@ def _count_and_file(table: Table) -> None:
     query, items, (urgent, has_more, _) = table.query, table.page.items, table.troubled
     count = plural(table.total, "twin") + " or more" * (table.total == _COUNTED_MAX)
     if urgent:
-        count += f"; {'at least ' * has_more}{len(urgent):,} with trouble"
+        count += f"; {'at least ' * has_more}{len(urgent):,} in need of attention"
     # In the ledger's form, which has no commas.
     columns = [*map(escape_path, query.columns)]
     columns += ["id:name"] * any(twin_name(each.id) != each.id for each in items)

@@ -7,11 +7,15 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+from nicegui import ui
+from nicegui.events import GenericEventArguments
+
 from twinledger.ledger.escapes import escape_path
 from twinledger.mirror.alarms import coverage
 from twinledger.mirror.reading import facets
 from twinledger.mirror.reading.answers import ModelInUse, Quantity, is_series
 from twinledger.mirror.reading.filtering import filters, model_scope
+from twinledger.mirror.reading.twins import COLUMNS_MAX
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, frame, holding_field, vocabulary, words
 from twinledger.portal.explorer.editing import creating, importing
@@ -27,6 +31,13 @@ _CANDIDATES: Final = 10
 """In a list of several models, each twin shows the first of so many values that it has."""
 _OPTIONS_MAX: Final = 200
 _CHIPS_MAX: Final = 8
+_SUBMIT: Final = """(event) => {
+    event.preventDefault();
+    const keys = [...event.target.querySelectorAll(":checked")].map((it) => it.name).join();
+    const name = event.target.elements.view;
+    const saves = event.submitter.name !== "show" || document.activeElement === name;
+    emit(saves ? [keys, name.value] : [keys]);
+}"""
 _OWN_CURSOR: Final = re.compile(r"\d+(:|$)")
 
 
@@ -155,15 +166,14 @@ async def show(visit: Visit) -> None:
     views = SavedViews(visit)
     kinds(visit, choices)
     with elements.form("/twins", "finder", role="search"):
-        hint = "an id, a serial number, or speed>5"
+        hint = "a name, any text, or a test such as weight>5"
         elements.field("Search", "q", visit.parameter("q"), "search", placeholder=hint)
         Tag("button", "button", "Search", type="submit")
         is_narrowed = any(visit.parameter(each) for each in ("owner", "custodian"))
         with elements.details("Filter and order", open=is_narrowed or None):
             _filter_and_order(visit, choices, query.sort)
-    with elements.details("Columns and saved views"), elements.line(classes="stack close"):
-        _column_choices(visit, choices, query)
-        views.form()
+    with elements.details("Columns and saved views"):
+        _columns_form(visit, choices, query, views)
 
     async def load() -> twin_table.Table:
         table = await visit.ask(twin_table.load, query)
@@ -190,8 +200,21 @@ def _filter_and_order(visit: Visit, choices: Facets, sort: str) -> None:
         Tag("input", type="hidden", name="columns", value=columns)
 
 
-def _column_choices(visit: Visit, choices: Facets, query: twin_table.Query) -> None:
-    """Adds a box to tick for each value, and the button that shows the ticked ones."""
+def _columns_form(
+    visit: Visit, choices: Facets, query: twin_table.Query, views: SavedViews
+) -> None:
+    """Adds a box to tick for each value, and the buttons that show or save the ticked ones."""
+
+    async def submit(event: GenericEventArguments) -> None:
+        keys, *name = map(str, event.args)
+        columns = keys[:_COLUMNS_TEXT_MAX] or "," * query.has_columns
+        if columns.count(",") >= COLUMNS_MAX:
+            ui.notify(f"Tick at most {COLUMNS_MAX} columns.")
+        elif name:
+            await views.save(name[0], columns)
+        else:
+            visit.go_to(visit.address(columns=columns))
+
     ticked = [escape_path(each) for each in query.columns if query.has_columns]
     names = {each.key: _quantity_name(each) for each in choices.quantities}
     with Tag("form", "stack close") as form:
@@ -201,14 +224,9 @@ def _column_choices(visit: Visit, choices: Facets, query: twin_table.Query) -> N
                     Tag("input", type="checkbox", name=key, defaultChecked=key in ticked or None)
                     elements.text(names.get(key) or words.key(key))
         with elements.line():
-            Tag("button", "button", "Show these columns", type="submit")
-    form.on(
-        "submit",
-        lambda event: visit.go_to(
-            visit.address(columns=f"{event.args}"[:_COLUMNS_TEXT_MAX] or ",")
-        ),
-        js_handler="(e) => { e.preventDefault(); emit([...new FormData(e.target).keys()].join()) }",
-    )
+            Tag("button", "button", "Show these columns", type="submit", name="show")
+        views.fields()
+    form.on("submit", submit, js_handler=_SUBMIT)
 
 
 def _quantity_name(quantity: Quantity) -> str:

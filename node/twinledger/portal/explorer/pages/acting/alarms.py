@@ -16,11 +16,11 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, vocabulary, words
 from twinledger.portal.explorer.acting import advice, closing, rule_terms
 from twinledger.portal.explorer.acting.wording import capital, without_versions
+from twinledger.portal.explorer.conditions import Trigger
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import corrected, episodes, sentences, twin_contents
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import plural
 
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5
@@ -58,7 +58,7 @@ class Listed:
     closable: frozenset[tuple[str, str]]
     files: Mapping[tuple[str, int], ContentDetail]
     corrections: Mapping[tuple[str, int], str]
-    triggers: Mapping[tuple[str, str], str]
+    triggers: Mapping[tuple[str, str], Trigger]
     custodians: Mapping[str, str]
 
 
@@ -197,7 +197,7 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             elements.text(_value_text(alarm))
             if alarm.explanation:
                 elements.line(without_versions(alarm.explanation))
-            _episode(alarm, listed.triggers.get((alarm.twin_id, alarm.rule or ""), ""))
+            _episode(alarm, listed.triggers.get((alarm.twin_id, alarm.rule or ""), Trigger()))
             _holders(alarm, listed.custodians.get(alarm.twin_id) if names_twin else None)
             _source(group)
             correction = listed.corrections.get((alarm.twin_id, alarm.version))
@@ -217,11 +217,11 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             elements.link(f"{group.count:,} open", address, "badge attention fixed-size")
 
 
-def _episode(alarm: RaisedAlarm, trigger: str) -> None:
+def _episode(alarm: RaisedAlarm, trigger: Trigger) -> None:
     if alarm.episode and not alarm.explanation:
         elements.line(conditions.cause(alarm, trigger))
     else:
-        why = f"{trigger}, " * bool(trigger)
+        why = f"{trigger.text}, " * bool(trigger.text)
         elements.line(capital(f"{why}on {words.moment(alarm.time_us)}{conditions.status(alarm)}."))
 
 
@@ -321,11 +321,3 @@ def twin_card(visit: Visit, twin_id: str, listed: Listed) -> None:
         if listed.cursor:
             with elements.line(classes="entry note"):
                 elements.link("There are more", elements.address("/alarms", {"twin": twin_id}))
-
-
-def overview_link(counted: tuple[int, bool]) -> None:
-    """Adds the result of `queries.open_count` as a link, unless there is no open alarm."""
-    count, has_more = counted
-    if count:
-        with Tag("div", "alarm warning", role="status"):
-            elements.link("At least " * has_more + plural(count, "open alarm"), "/alarms", "name")

@@ -242,16 +242,14 @@ def _offer(visit: Visit, offered: RuleVersion, explanation: tuple[str, ...]) -> 
 
 
 def overview_link(keys: Waiting) -> None:
-    """Adds what waits as a link to the inbox, unless nothing does."""
+    """Adds a link to what waits in the inbox, apart from the alarms that the overview has."""
     counts = {
         "approval": len(keys.approvals),
         "vote": len(keys.proposals),
         "work order": len(keys.orders),
-        "alarm": len(keys.alarms),
     }
-    counts["offered rule"] = keys.total - sum(counts.values())
-    if keys.total:
-        kinds = [plural(count, name) for name, count in counts.items() if count]
+    counts["offered rule"] = keys.total - len(keys.alarms) - sum(counts.values())
+    if kinds := [plural(count, name) for name, count in counts.items() if count]:
         text = listing([*kinds, "more"] if keys.count_text.endswith("+") else kinds)
         with elements.Tag("div", "alarm warning", role="status"):
             elements.link(f"Waiting for you: {text}", "/inbox", "name")

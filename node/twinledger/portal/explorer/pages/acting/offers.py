@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from twinledger.ledger.names import member_of
 from twinledger.mirror.alarms import sentences
 from twinledger.mirror.approvals.answers import ApprovalDetail
-from twinledger.mirror.reading import consortium, rules
+from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, vocabulary, words
 from twinledger.portal.explorer.acting import wording
@@ -25,7 +25,6 @@ from twinledger.proofs.wording.phrases import listing, plural
 from twinledger.queries.handing_over import is_offered, moves_in
 from twinledger.twins.approvals import find_approval
 from twinledger.twins.reading import find_twin
-from twinledger.twins.rules.definitions import RESULTS
 
 PROTOCOL: Final = 3
 """The first protocol with custody and reservations."""
@@ -42,7 +41,6 @@ class Condition(NamedTuple):
     Attributes:
         question: Its headline if it does nothing but offer them to the viewer; else empty.
         models: The words for their values, by the model's id.
-        marked: The keys that the rules of the open alarms set, such as `reported/quality`.
         triggers: What each of those rules looks for, by twin and alarm.
     """
 
@@ -50,8 +48,7 @@ class Condition(NamedTuple):
     question: str
     models: Mapping[str, Vocabulary]
     takes_reservation: bool
-    marked: frozenset[str]
-    triggers: Mapping[tuple[str, str], str]
+    triggers: Mapping[tuple[str, str], conditions.Trigger]
 
 
 async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | None:
@@ -63,13 +60,11 @@ async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | No
         models = vocabulary.of_models(view, (each.model for each in inspection.twins))
         is_new = consortium.protocol_in_force(view) >= PROTOCOL
         alarms = [(it.newest, x.model) for x in inspection.twins for it in x.alarms if it.newest]
-        raisers = map(rules.definitions(view), {it.rule for it, _ in alarms if it.rule})
-        marked = frozenset(key for each in raisers for key in each.protectable(RESULTS))
         triggers = {
             (it.twin_id, it.name): conditions.trigger(view, it, models[model])
             for it, model in alarms
         }
-        return Condition(inspection, question(view, approval), models, is_new, marked, triggers)
+        return Condition(inspection, question(view, approval), models, is_new, triggers)
 
     return await visit.ask(described)
 
@@ -119,9 +114,10 @@ def question(view: View, approval: ApprovalDetail) -> str:
 def is_plain(approval: ApprovalDetail) -> bool:
     """Returns whether its `question` and `add_terms` say all that an offer does."""
     sales = [each.transfer_twin for each in approval.operations]
-    times = {it.hand_over.observed_at_us for it in approval.operations}
+    overs = (it.hand_over for it in approval.operations)
+    terms = {(it.observed_at_us, it.note, bool(it.photo)) for it in overs}
     has_terms = any(it.keeps_custody or it.HasField("observed_at_us") for it in sales)
-    return len(sales) <= _NAMED_MAX and len(times) == 1 and not has_terms
+    return len(sales) <= _NAMED_MAX and len(terms) == 1 and not has_terms
 
 
 def _alarms(condition: Condition) -> None:
@@ -129,16 +125,16 @@ def _alarms(condition: Condition) -> None:
     inspection, is_many = condition.inspection, len(condition.inspection.twins) > 1
     alarms = [(twin, each) for twin in inspection.twins for each in twin.alarms]
     hidden = [each.twin_id for each in inspection.twins if each.has_hidden_alarms]
-    if not (alarms or hidden):
+    marks = [(twin, each) for twin in inspection.twins for each in twin.marks]
+    if not (alarms or hidden or marks):
         is_sure = not inspection.warnings
         elements.line("No open alarm." if is_sure else "No open alarm that you can see.", "name")
     else:
         with Tag("div", "alarm stack close", role="status"):
-            for twin in (each for each in inspection.twins if each.alarms):
+            for twin, it in marks:
                 model, owner = condition.models[twin.model], f" of {twin.twin_id}" * is_many
-                for it in (each for each in twin.values if each.key in condition.marked):
-                    text = f"{capital(model.name(it.key))}{owner}: {model.value(it.key, it.value)}"
-                    elements.line(text, "name")
+                text = f"{capital(model.name(it.key))}{owner}: {model.value(it.key, it.value)}"
+                elements.line(text, "name")
             for twin, each in alarms[:_ALARMS_UNFOLDED]:
                 _alarm(condition, twin, each, names_twin=is_many)
             if rest := alarms[_ALARMS_UNFOLDED:]:
@@ -167,7 +163,9 @@ def _alarm(
             elements.line(f"Raised on {words.moment(alarm.time_us)}.")
             return
         trigger = condition.triggers[twin.twin_id, alarm.name]
-        cause = conditions.cause(newest, trigger if len(trigger) <= _TRIGGER_MAX else "")
+        if len(trigger.text) > _TRIGGER_MAX:
+            trigger = trigger._replace(text="")
+        cause = conditions.cause(newest, trigger)
         for text in (cause, sentences.custody(newest), sentences.correction(newest)):
             if text:
                 elements.line(capital(wording.without_versions(text)))
