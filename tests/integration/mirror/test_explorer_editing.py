@@ -391,8 +391,7 @@ def test_a_note_and_a_photo_of_ten_megabytes_appear_on_the_page(ana, tmp_path):
     ana.page.evaluate("scrollTo(0, 0)")
     ana.check("twin")
     values, history = (ana.page.get_by_role("heading", name=it) for it in ("Values", "History"))
-    is_first = values.bounding_box()["y"] < history.bounding_box()["y"]
-    assert is_first == (ana.page.viewport_size == PHONE)
+    assert values.bounding_box()["y"] < history.bounding_box()["y"]
 
 
 @full

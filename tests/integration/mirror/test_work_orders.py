@@ -42,7 +42,7 @@ def test_a_work_order_is_closed_with_a_note_and_a_photo_in_one_transaction(mirro
     (order,) = as_admin(mirror, lambda it: [x.id for x in it.twins.summaries(model="WorkOrder")])
     tab.set_viewport_size(PHONE)
     log_in(tab, mirror, "tech")
-    expect(tab.get_by_role("navigation").get_by_role("link", name="Inbox")).to_have_text("Inbox1")
+    expect(tab.get_by_label("Sections").get_by_role("link", name="Inbox")).to_have_text("Inbox1")
     expect(tab.get_by_role("main")).to_contain_text("1 open alarm")
     expect(tab.get_by_role("main")).to_contain_text("this consortium runs protocol 1")
     visit(tab, f"{mirror.url}/twins/lift")

@@ -7,6 +7,7 @@ model, by id: enough for a menu, and any other path or time can still be asked f
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from operator import attrgetter
 from typing import Any, Final
 
@@ -56,17 +57,31 @@ def models_in_use(view: View) -> tuple[ModelInUse, ...]:
 
 def twins_by_model(view: View) -> list[tuple[str, int]]:
     """Returns each model with the number of its visible twins, the most used first."""
+    used = view.once(twins_by_model, partial(_counts_by_model, view))
+    return sorted((+used).items(), key=lambda pair: (-pair[1], pair[0]))
+
+
+def _counts_by_model(view: View) -> Counter[str]:
+    """Takes a restricted reader's own twins from the stored counts, and examines the exceptions."""
+    counts, twin = schema.twin_counts.c, alias(schema.twins, "twins_by_model").c
+    stored = select(counts.model, func.sum(counts.count)).group_by(counts.model)
+    counted = select(twin.model, func.count()).group_by(twin.model)
     if view.visibility.whole:
-        counts = schema.twin_counts.c
-        query = select(counts.model, func.sum(counts.count)).group_by(counts.model)
+        terms: list[tuple[int, Select[Any]]] = [(1, stored)]
+    elif (exceptions := rights.exceptions(view)) is None:
+        counted = counted.where(twin.twin_id.in_(rights.candidates(view)))
+        terms = [(1, counted.where(rights.sees(view, twin.twin_id)))]
     else:
-        twin = alias(schema.twins, "twins_by_model")
-        query = select(twin.c.model, func.count()).group_by(twin.c.model)
-        twin_id = twin.c.twin_id
-        query = query.where(twin_id.in_(rights.candidates(view)), rights.sees(view, twin_id))
-    rows = view.once(twins_by_model, lambda: view.rows(query))
-    used = [(model, int(twins)) for model, twins in rows if twins]
-    return sorted(used, key=lambda pair: (-pair[1], pair[0]))
+        counted, member = counted.where(twin.twin_id.in_(exceptions)), view.reader.member
+        terms = [
+            (1, stored.where(counts.owner == member)),
+            (-1, counted.where(twin.owner + "" == member)),  # so that no index of owners is used
+            (1, counted.where(rights.sees(view, twin.twin_id))),
+        ]
+    total = Counter[str]()
+    for sign, query in terms:
+        total.update({model: sign * int(twins) for model, twins in view.rows(query)})
+    return total
 
 
 def quantities(view: View, where: Filter = EVERY_TWIN) -> tuple[Quantity, ...]:

@@ -106,6 +106,17 @@ def candidates(view: View) -> CompoundSelect[Any]:
     )
 
 
+def exceptions(view: View) -> CompoundSelect[Any] | None:
+    """Returns a query for ids outside which a reader sees exactly the twins of its member.
+
+    It is None if a fleet rule applies, which can concern any number of twins.
+    """
+    rule = alias(schema.rules, "exceptions").c
+    subjects = subjects_of_custodian(view.reader.identity, view.reader.role)
+    named = select(rule.twin_id).where(rule.subject.in_(subjects), rule.reads)
+    return None if _has_fleet_rules(view) else union_all(named, _in_custody(view))
+
+
 def confirm(view: View, twin_id: str, keys: Iterable[str] = ()) -> None:
     """Raises INTERNAL unless the node's rules let the reader see a twin and read these keys."""
     visibility, twin = view.visibility, TwinId(twin_id)

@@ -100,7 +100,7 @@ class _ImportPage:
                     self._tags = FileField(visit, import_options.TAGS, bytes_max=_TAGS_BYTES_MAX)
                 self._others = elements.line()
             forms.decision("Show the plan")
-        form.on("input", self._withdraw_plan, [], throttle=0.5, trailing_events=False)
+        form.on("input", self._withdraw_plan, [])
         self._outcome = Tag("div", "region stack", tabindex=-1)
         self._status = Tag("div", "quiet", role="status")
         self._draw_options({}, ["for", "keep"] if may_be_private else [])

@@ -21,6 +21,7 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import corrected, episodes, sentences, twin_contents
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.principals import can_sign
+from twinledger.proofs.wording.phrases import plural
 
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5
@@ -321,3 +322,11 @@ def twin_card(visit: Visit, twin_id: str, listed: Listed) -> None:
         if listed.cursor:
             with elements.line(classes="entry note"):
                 elements.link("There are more", elements.address("/alarms", {"twin": twin_id}))
+
+
+def count_link(counted: tuple[int, bool]) -> None:
+    """Adds the result of `queries.open_count` as a link, unless there is no open alarm."""
+    count, has_more = counted
+    if count:
+        with Tag("div", "alarm warning", role="status"):
+            elements.link("At least " * has_more + plural(count, "open alarm"), "/alarms", "name")

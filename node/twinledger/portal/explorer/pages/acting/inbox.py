@@ -155,7 +155,7 @@ def _add_news(items: _Items) -> None:
         for each in items.failed:
             _failed(each)
     if items.unclosable:
-        alarms.overview_link(items.unclosable)
+        alarms.count_link(items.unclosable)
         elements.note(
             f"You can read alarms, but not close them or ask for approval. {advice.UPGRADE}"
         )
