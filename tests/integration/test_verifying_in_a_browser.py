@@ -16,12 +16,12 @@ import pytest
 from playwright.sync_api import BrowserContext, Page
 
 from tests.support.cli.commands import invoke
-from tests.support.execution.protocol_2 import correcting, upgraded
+from tests.support.execution.protocol_2 import asked, correcting, upgraded
 from tests.support.ledger.wire import batch, create, increment, record, relate, set_, update
 from tests.support.lengths import by_length
 from tests.support.mirror.accessibility import axe
 from tests.support.mirror.browser import PHONE, launched, scrolls_sideways, watched
-from tests.support.mirror.trips import Trips, disputes
+from tests.support.mirror.trips import Trips, admin, at, disputes
 from tests.support.proofs.alterations import altered
 from tests.support.proofs.cases import everything
 from tests.support.proofs.disputes import dispute, dispute_files, fair_case
@@ -302,11 +302,26 @@ WHO_HAD_IT = {
     "gap": ("No readings for 70 minutes", ["polar", "10 min", "swift", "70 min"]),
     "unseen-start": ("last good reading was at 09:00, with polar", ["swift", "60 min"]),
     "taken-over": ("polar did NOT sign", ["polar", "20 min", "swift", "30 min"]),
+    "GEN-9": (
+        '12:00: "bent". The rule was set after the readings. Readings recorded by utility/admin.',
+        ["polar", "50 min"],
+    ),
+    "GEN-8": ("time. RESERVATION by swift.", ["polar", "50 min"]),
 }
+
+
+def received_with(trips: Trips, box: str, reservation: str) -> None:
+    trips.hand_over(trips.box(box), "polar", at("08:00"))
+    over = operations.hand_over(box, "polar", "swift", at=Timestamp(at("12:00")))
+    offer = asked(trips, over, parties=["member:swift"], by=admin("polar"))
+    trips.run(operations.approve(offer.number, offer.hash, reservation), by=[admin("swift")])
+    trips.log(box, ("09:40", "10:30"))
 
 
 def test_the_first_screen_names_who_had_the_box_in_60_words_above_a_chart(tab, tmp_path):
     with closing(Trips(tmp_path / "mirror.sqlite")) as trips:
+        received_with(trips, "GEN-9", "bent")
+        received_with(trips, "GEN-8", "bent " * 40 + "frame")
         cases = {box: trips.file(each) for box, each in disputes(trips).items()}
     verifier = HtmlVerifier(tab)
     for box, (words, legs) in WHO_HAD_IT.items():
@@ -323,6 +338,12 @@ def test_the_first_screen_names_who_had_the_box_in_60_words_above_a_chart(tab, t
             ]
             assert chart.locator("text.held").all_text_contents() == legs
             assert not scrolls_sideways(tab)
+        assert "The readings were recorded by utility/admin." in tab.inner_text("#trip")
+    (warning,) = verifier.texts("#caveats p")  # a name in capitals is no warning
+    assert warning.endswith('bent frame".')
+    spans = tab.locator("#answer > p > span")
+    weights = spans.evaluate_all("all => all.map(it => getComputedStyle(it).fontWeight)")
+    assert (weights[0], weights[-1]) == ("700", "400")
 
 
 @pytest.mark.full

@@ -271,6 +271,31 @@ def test_a_receiver_sees_a_quarantine_whose_alarm_is_closed_and_each_note(scene,
     assert [it for it in (f"of {boxes[0]}: quarantined", *notes) if it not in text] == [], text
 
 
+def test_a_closing_and_a_hand_over_are_in_plain_words_and_a_party_is_one_admin(scene, chromium):
+    scene.warm(box := scene.box())
+    over = op.hand_over(box, "utility", "maintenance", note="dock 4")
+    scene.write(op.ask_approval([over], ["member:maintenance:admin"], "pickup"))
+    (offer,) = scene.carrier.ok(f"GET /approvals?twin={box}")["items"]
+    signed = bytes.fromhex(scene.carrier.ok(f"GET /approvals/{offer['number']}")["hash"])
+    write(scene.carrier.mirror, op.approve(offer["number"], signed, "lid bent"))
+    scene.legs(box)
+    url = scene.maker.mirror.url
+    with browser_of(chromium, scene.maker.mirror, "driver", LAPTOP) as page:
+        visit(page, f"{url}/approvals/{offer['number']}")
+        expect(page.get_by_role("main")).to_contain_text("An admin of maintenance approved")
+        visit(page, f"{url}/alarms?twin={box}")
+        press(page, f"Close excursion of {box}")
+        expect(dialog(page)).to_contain_text(re.compile("closes the alarm of .*09:05"))
+        version = scene.maker.ok(f"GET /twins/{box}")["version"]
+        scene.write(op.close_alarm(box, "excursion", version, "aired"))
+        visit(page, f"{url}/twins/{box}")
+        rows = page.locator(".entry.update")
+        expect(rows.first).to_contain_text("alarm closed: excursionNote: “aired”by ")
+        expect(rows.nth(1)).to_contain_text(
+            "handed over from utility to maintenanceNote: “dock 4”Reservation: “lid bent”by "
+        )
+
+
 def look(page: Page, name: str) -> None:
     assert not scrolls_sideways(page), name
 

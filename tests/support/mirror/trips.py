@@ -48,7 +48,7 @@ class Trips(Archive):
 
     def adopt(self, box: str, clause: str, version: int = 1) -> None:
         text = f"edition 2 when {clause} then raise excursion"
-        self.run(*adopted(definition(text, box, f'twin "{box}"'), version=version))
+        self.run(*adopted(definition(text, box.lower(), f'twin "{box}"'), version=version))
 
     def record(self, box: str, samples, by=UTILITY) -> None:
         self.samples[box] += samples

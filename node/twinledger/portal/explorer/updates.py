@@ -5,9 +5,12 @@ from collections.abc import Iterable, Sequence
 from operator import itemgetter
 from typing import Final, NamedTuple
 
+from sqlalchemy import select
+
 from twinledger.client import TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.mirror.database import schema
 from twinledger.mirror.reading import details, history
 from twinledger.mirror.reading.answers import SERIES_PREFIX, HistoryEntry
 from twinledger.mirror.reading.contents import ContentDetail
@@ -56,6 +59,7 @@ class Update(NamedTuple):
         retired: Those of the twins that it names which are retired now.
         corrects: The samples that it replaced or withdrew.
         corrected: The later corrections of the samples that it wrote.
+        reservation: That of a hand-over's receiver; or an empty text.
         private: The private value that it put, once that is opened.
     """
 
@@ -66,6 +70,7 @@ class Update(NamedTuple):
     retired: frozenset[str]
     corrects: Changes = Changes()
     corrected: Changes = Changes()
+    reservation: str = ""
     private: ContentDetail | None = None
 
     @property
@@ -98,7 +103,21 @@ def _described(view: View, entry: HistoryEntry) -> Update:
         details.retired_among(view, named),
         corrects,
         corrected,
+        _reservation(view, update) if update.kind == "hand_over" else "",
     )
+
+
+def _reservation(view: View, update: TwinUpdate) -> str:
+    entry, over = schema.custody_entries.c, update.operation.hand_over
+    query = select(entry.reservation).where(
+        entry.height == update.origin.height,
+        entry.transaction_index == update.origin.index,
+        entry.twin_id == update.twin_id,
+        entry.giver == over.giver,
+        entry.receiver == over.receiver,
+    )
+    row = view.row(query.limit(1))
+    return (row and row.reservation) or ""
 
 
 def _readings(update: TwinUpdate) -> tuple[Readings, ...]:

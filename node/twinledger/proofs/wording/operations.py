@@ -33,5 +33,10 @@ def subject_phrase(subject: str) -> str:
     return say("subject", subject)
 
 
+def party_phrase(party: str) -> str:
+    """Returns who answers for a party of an approval, such as `an admin of utility`."""
+    return say("party", party)
+
+
 complete("operation", Operation.DESCRIPTOR.oneofs_by_name["kind"].fields)
 complete("proposal", Propose.DESCRIPTOR.oneofs_by_name["change"].fields)

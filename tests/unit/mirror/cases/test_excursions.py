@@ -35,7 +35,9 @@ pytestmark = pytest.mark.slow
 
 WARM = "above 8 from 09:40 UTC on 2 November 2026 until 10:30: 50 minutes, peak 14.2."
 TWO_LEGS = "It began with polar: 20 minutes. swift took over at 10:00: 30 minutes."
-IMPORTED = re.compile(r"( The clause was set after the readings\.)? As of [^.]+\.$")
+IMPORTED = re.compile(
+    r"( The rule was set after the readings\.)?( Readings recorded [^.]+\.)? As of [^.]+\.$"
+)
 ENDINGS = {
     "goes-on": f"goes-on's temperature was {WARM} {TWO_LEGS}",
     "second-leg": "55 minutes, peak 14.2. swift had it the whole time.",
@@ -102,7 +104,7 @@ def test_it_has_only_the_hours_around_the_excursion_and_the_device(trips, answer
     trips.record(box, [*readings, (at("15:00"), 1.25), (at("16:00"), 5)], by=logger)
     case = trips.evidence(box)
     assert "It began with polar" in answer(case)
-    assert "They were recorded by utility/logger-5." in case.proof.proven.summary
+    assert "The readings were recorded by utility/logger-5." in case.proof.proven.summary
     assert not any(it in case.proof.raw for it in (b"price", encode(1.25)))
 
 
@@ -268,7 +270,7 @@ def test_a_shorter_spell_is_named_if_it_has_the_worst_value(trips, answer):
     whole = answer(trips.evidence("spike", at("08:00"), at("13:00")))
     assert whole.endswith(f"peak 14.2. swift had it the whole time. Also 1 shorter {spell}")
     leg = answer(trips.evidence("spike", at("08:00"), at("10:00")))
-    assert leg.endswith(f"in 25 readings. Too short for the clause, 1 {spell}")
+    assert leg.endswith(f"in 25 readings. Too short for the rule, 1 {spell}")
 
 
 @pytest.mark.parametrize("left", ["telemetry.temperature", "abs(telemetry.temperature)"])
@@ -358,9 +360,10 @@ def test_the_default_period_cuts_no_harmless_spell(trips, answer):
     assert (facts(case)["from_us"], facts(case)["to_us"]) == (at("09:00"), at("13:00"))
 
 
-def test_imported_history_says_calmly_that_the_clause_is_newer_and_has_its_date(cases):
+def test_imported_history_says_calmly_that_the_rule_is_newer_and_has_its_date(cases):
     assert facts(cases["goes-on"])["answer"].endswith(
-        f"{TWO_LEGS} The clause was set after the readings. As of 22 November 2026."
+        f"{TWO_LEGS} The rule was set after the readings."
+        " Readings recorded by utility/admin. As of 22 November 2026."
     )
 
 
@@ -382,12 +385,14 @@ def test_a_limit_or_a_version_from_between_the_trip_and_the_upload_is_named(tmp_
             patch.setattr(dispute, "height_at", lambda view, _: view.height)
             kept, raised, new = (trips.evidence(it, from_us, from_us + 2 * HOUR_US) for it in boxes)
     answer(kept, trips)
-    assert facts(kept)["answer"].endswith("had it the whole time. As of 04:00 that day.")
+    assert facts(kept)["answer"].endswith(
+        "time. Readings recorded by utility/admin. As of 04:00 that day."
+    )
     assert answer(raised, trips).endswith("reported.limit was set AFTER the readings.")
     assert "takes reported.limit as 12 (set on 22 November 2026 at 04:00" in str(
         raised.proof.proven.summary
     )
-    assert answer(new, trips).endswith("The clause's version was set AFTER the readings.")
+    assert answer(new, trips).endswith("This rule version was set AFTER the readings.")
 
 
 def test_a_rule_that_follows_a_sale_applies_only_from_that_sale(tmp_path, answer, monkeypatch):
@@ -422,7 +427,7 @@ def test_a_rule_that_follows_a_sale_applies_only_from_that_sale(tmp_path, answer
         late = trips.evidence("late", *period, by="maker/admin")
     assert answer(early, trips).endswith("had it the whole time.")
     assert "set after" not in facts(early)["answer"]
-    assert answer(late, trips).endswith("The clause is NOT shown to have applied then.")
+    assert answer(late, trips).endswith("The rule is NOT shown to have applied then.")
 
 
 @pytest.mark.parametrize("clock", ["10:30", "15:00"])
@@ -504,7 +509,7 @@ def test_a_later_owners_correction_comes_with_both_values(trips, answer):
     trips.sell("resold", "utility", "maker")
     trips.correct("resold", {at("09:40"): 6.0, at("10:05"): None}, by="maker")
     case = trips.evidence("resold")
-    assert answer(case).endswith("leaving polar 15 minutes and swift 30 minutes. Clause set later.")
+    assert answer(case).endswith("leaving polar 15 minutes and swift 30 minutes. Rule set later.")
     assert "from 9.5 to 6.0" in " ".join(case.proof.proven.summary)
 
 

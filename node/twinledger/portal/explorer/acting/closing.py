@@ -55,10 +55,8 @@ async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:
             note = forms.one_line(fields.get("reason", ""))
             await _confirm(visit, alarm, note, photo, readers)
 
-        elements.line(
-            f"This closes the alarm of {words.moment(alarm.time_us)} and earlier ones like it.",
-            "quiet",
-        )
+        start = words.moment(alarm.episode.start_us if alarm.episode else alarm.time_us)
+        elements.line(f"This closes the alarm of {start} and earlier ones like it.", "quiet")
         if later:
             text = (
                 f"It also closes {plural(later, 'later alarm')} that the ledger cannot tell apart."

@@ -19,7 +19,7 @@ from twinledger.portal.explorer import elements, viewer_zone, vocabulary, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
 from twinledger.proofs.wording import phrases, units
-from twinledger.proofs.wording.operations import describe, subject_phrase
+from twinledger.proofs.wording.operations import describe, party_phrase
 from twinledger.twins.operations.exposure import path_of
 
 Item = TypeVar("Item")
@@ -178,9 +178,9 @@ def rows_with_present(
 
 def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator[Row]:
     asked = operation.ask_approval
-    parties = phrases.listing(map(subject_phrase, asked.parties))
+    parties = phrases.listing(map(party_phrase, asked.parties))
     if asked.required == 1:
-        parties = " or ".join(subject_phrase(it).replace("every ", "any ") for it in asked.parties)
+        parties = " or ".join(map(party_phrase, asked.parties))
     elif asked.required != len(asked.parties):
         parties = f"{asked.required} of {parties}"
     lifetime = words.duration(asked.lifetime_us)

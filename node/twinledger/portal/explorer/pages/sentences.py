@@ -17,7 +17,7 @@ from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.series.arrivals import LATE_US
 from twinledger.portal.explorer import claims, elements, verifying, words
 from twinledger.portal.explorer.pages import corrected, twin_contents
-from twinledger.portal.explorer.updates import Readings, Update
+from twinledger.portal.explorer.updates import Changes, Readings, Update
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 
@@ -51,6 +51,7 @@ def update(visit: Visit, listed: Update, *, page_of: str | None = None) -> None:
             subject, credited = summary(listed, page_of)
             if page_of is not None:
                 _ranges(listed)
+            _remarks(listed)
             _source(listed, credited=credited)
         if not authors:  # the principal may read neither the update nor its proof
             return
@@ -150,12 +151,21 @@ def recording(listed: Update) -> str:
     return text if listed.follows or abs(recorded_us - listed.time_us) > _PROMPT_US else ""
 
 
+def _remarks(listed: Update) -> None:
+    """Adds what an update's signers wrote about it."""
+    operation = listed.entry.update.operation
+    for correction in listed.corrects.first[:1]:
+        elements.line(f"Reason: {corrected.reason(correction)}")
+    if note := operation.close_alarm.reason or operation.hand_over.note:
+        elements.line(f"Note: “{shortened(note, _SENTENCE_MAX)}”")
+    if listed.reservation:
+        elements.line(f"Reservation: “{shortened(listed.reservation, _SENTENCE_MAX)}”", "attention")
+
+
 def _source(listed: Update, *, credited: bool) -> None:
     """Adds the line below an update: its authors, its recording, and its rule or approval."""
     change = listed.entry.update
     origin = change.origin
-    for correction in listed.corrects.first[:1]:
-        elements.line(f"Reason: {corrected.reason(correction)}")
     with elements.note():
         if credited:
             elements.authors("by ", origin.authors, ", ")
@@ -232,10 +242,7 @@ def _effects(listed: Update) -> Iterator[tuple[str, str]]:
         case "record":
             yield from (_recorded(each, model) for each in listed.readings)
         case "correct_samples":
-            for each in listed.corrects.first:
-                yield f"corrected {corrected.subject(each, model)}: ", corrected.values(each, model)
-            if rest := listed.corrects.total - len(listed.corrects.first):
-                yield f"and {rest:,} more", ""
+            yield from _corrections(listed.corrects, model)
         case "update_twin":
             yield from (_changed(each, model) for each in entry.changes)
         case "raise_event" if operation.raise_event.name:
@@ -245,8 +252,20 @@ def _effects(listed: Update) -> Iterator[tuple[str, str]]:
             argument = "" if value is None else f" ({model.argument(command.name, value)})"
             yield "command ", model.name(command.name) + argument
             yield f"due by {words.moment(command.deadline_us)}", ""
+        case "close_alarm" if operation.close_alarm.name:
+            yield "alarm closed: ", operation.close_alarm.name
+        case "hand_over" if (over := operation.hand_over).receiver:
+            part = over.container and f"as a part of {over.container} "
+            yield f"handed over {part}from {over.giver} to ", over.receiver
         case "create_twin":
             yield ("created as ", model.kind) if operation.create_twin.model else ("created", "")
+
+
+def _corrections(changes: Changes, model: Vocabulary) -> Iterator[tuple[str, str]]:
+    for each in changes.first:
+        yield f"corrected {corrected.subject(each, model)}: ", corrected.values(each, model)
+    if rest := changes.total - len(changes.first):
+        yield f"and {rest:,} more", ""
 
 
 def _recorded(readings: Readings, model: Vocabulary) -> tuple[str, str]:

@@ -43,6 +43,9 @@ export function tripOf(it: CheckedExcursion): Trip {
       held: heldUs ? minutes(heldUs).replace(/ minutes?/, " min") : "",
     };
   });
+  const authors = readings.hours.length
+    ? `${say("devices", readings.hours, readings.recordings)} `
+    : "";
   return {
     fromMs: Math.max(ms(fromUs), firstMs - marginMs),
     toMs: Math.min(ms(toUs), lastMs + marginMs),
@@ -54,6 +57,6 @@ export function tripOf(it: CheckedExcursion): Trip {
     ]),
     legs,
     excursions: figures.excursions.map((each) => [ms(each.startUs), ms(each.untilUs)]),
-    caption: `The sender chose the period: ${say("span", fromUs, toUs)}. The ledger is shown as of ${say("dated", it.header.timeUs)}. The file does not prove the unit.`,
+    caption: `${authors}The sender chose the period: ${say("span", fromUs, toUs)}. The ledger is shown as of ${say("dated", it.header.timeUs)}. The file does not prove the unit.`,
   };
 }

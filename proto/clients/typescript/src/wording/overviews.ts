@@ -68,10 +68,10 @@ function warningsIn(sentence: string): string[] {
   return [...WARNINGS].flatMap(([label, pattern]) => (pattern.test(ownWords) ? label : []));
 }
 
-/** Returns whether a sentence warns. Capitals mark that; a name in capitals only adds one. */
+/** Returns whether a sentence warns. A word in capitals marks that, unless it is part of a name. */
 export function isCaveat(sentence: string): boolean {
   const ownWords = sentence.replace(/"[^"]*"|UTC/g, "");
-  const patterns = ["\\b[A-Z]{3,}\\b", ...sentences("quiet_warnings")];
+  const patterns = ["(?<![\\w/.-])[A-Z]{3,}(?![\\w/-]|\\.\\w)", ...sentences("quiet_warnings")];
   return new RegExp(patterns.join("|")).test(ownWords) || warningsIn(sentence).length > 0;
 }
 

@@ -24,7 +24,7 @@ from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.pages.acting import answering, offers
 from twinledger.portal.explorer.pages.acting.offers import Condition
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.operations import subject_phrase
+from twinledger.proofs.wording.operations import party_phrase
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import Origin
 
@@ -297,7 +297,7 @@ def _seat(seat: PartyAnswer) -> None:
 
 def _party(party: str) -> str:
     kind, _, name = party.partition(":")
-    return words.authors([name]) if kind == "identity" else capital(subject_phrase(party))
+    return words.authors([name]) if kind == "identity" else capital(party_phrase(party))
 
 
 def _signed(origin: Origin) -> None:

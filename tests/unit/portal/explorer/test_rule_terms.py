@@ -1,0 +1,16 @@
+"""What a buyer reads about a rule that writes without a grant."""
+
+from types import SimpleNamespace
+
+from twinledger.client import operations
+from twinledger.portal.explorer.acting.rule_terms import gist
+from twinledger.proofs.wording.operations import describe
+
+
+def test_a_rule_writes_despite_a_denial_only_while_it_applies():
+    version = SimpleNamespace(kind="check", parties=(), writes_without_grant=True)
+    assert gist(version, ("", "It acts.")) == (
+        "It acts. You can end it alone. While it applies, no denial stops its writes."
+    )
+    sale = operations.transfer_twin("box", "polar", rules=["maker/cold@1"], grant_writes=True)
+    assert describe(sale, done=False).endswith("no denial stops while the rule applies")
