@@ -105,6 +105,18 @@ def test_the_map_marks_and_lists_a_troubled_twin_and_draws_its_route(url: str, t
     expect(tab.locator("path.route")).to_have_attribute("d", re.compile("^M.*L"))
 
 
+def test_the_map_marks_a_silent_twin_and_reaches_each_of_two_in_one_spot(url: str, tab: Page):  # noqa: F811
+    tab.set_viewport_size({"width": 1366, "height": 768})
+    visit(tab, f"{url}/map?q=box")
+    expect(tab.locator("[data-unknown]")).to_have_attribute("data-unknown", "box-1")
+    expect(tab.locator(".map-troubled .entry").last).to_contain_text("No recent readings")
+    expect(tab.locator(".map-legend .legend-ends")).to_be_in_viewport(ratio=1)
+    expect(tab.locator("text.pile")).to_have_text("\N{MULTIPLICATION SIGN}2")
+    for twin_id in ("box-2", "box-1", "box-2"):
+        tab.locator("circle[data-twin=box-1]").click(force=True)
+        expect(tab.locator(".map-twin h2")).to_have_text(twin_id)
+
+
 def test_compare_counts_the_corrections_and_proves_the_figure(url: str, tab: Page):  # noqa: F811
     visit(tab, url + COMPARE)
     row = tab.get_by_role("row").filter(has_text="pack-43")

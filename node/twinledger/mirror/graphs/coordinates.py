@@ -24,6 +24,7 @@ _EXAMINED_MAX: Final = 40
 """Of how many properties and series that are not numbers a value is examined for coordinates."""
 _SOURCES_MAX: Final = 4
 _LIKELY: Final = ("loc", "pos", "geo", "coord", "gps", "point")
+_PLAIN_NAMES: Final = ("position", "location", "gps", "coordinates", *(x for x, _ in _PAIRS))
 _FARTHEST: Final = 1e15
 
 
@@ -60,13 +61,21 @@ class Source:
 
 
 def source_in(values: Mapping[str, CanonicalValue]) -> Source | None:
-    """Returns where one twin keeps its coordinates, by its values. Series come first."""
+    """Returns where one twin keeps its coordinates, by its values."""
     names = {key.lower(): key for key in values}
     candidates = list[Source]()
-    for key in sorted(values, reverse=True):
+    for key in sorted(values, key=preference):
         candidates += [Source((key,), _unpacked(values[key])[2]), *_paired(key, names)]
     valid = (each for each in candidates if each.point([values[key] for key in each.keys]))
     return max(valid, key=lambda each: each.geographic, default=None)
+
+
+def preference(key: str) -> tuple[bool, int, bool, str]:
+    """Orders keys: `position` before `homePosition` before `origin`; series first, desired last."""
+    section, _, path = key.lower().partition("/")
+    name = path.partition("/")[0]
+    rank = 0 if name in _PLAIN_NAMES else 1 if any(word in path for word in _LIKELY) else 2
+    return section == "desired", rank, section != "telemetry", key
 
 
 def _paired(key: str, keys_by_lower: Mapping[str, str]) -> Iterator[Source]:
@@ -77,15 +86,14 @@ def _paired(key: str, keys_by_lower: Mapping[str, str]) -> Iterator[Source]:
 
 
 def sources(view: View, quantities: Sequence[Quantity], where: Filter = EVERY_TWIN) -> list[Source]:
-    """Returns where twins keep their coordinates, in the order of the quantities."""
-    return list(islice(_sources(view, quantities, where), _SOURCES_MAX))
+    """Returns where twins keep their coordinates, the preferred ones first."""
+    ordered = sorted(quantities, key=lambda each: preference(each.key))
+    return list(islice(_sources(view, ordered, where), _SOURCES_MAX))
 
 
 def _sources(view: View, quantities: Sequence[Quantity], where: Filter) -> Iterator[Source]:
     numbers = {each.key.lower(): each.key for each in reversed(quantities) if each.numeric}
-    others = [each.key for each in quantities if not each.numeric]
-    others.sort(key=lambda key: not any(word in key.lower() for word in _LIKELY))
-    del others[_EXAMINED_MAX:]
+    others = [each.key for each in quantities if not each.numeric][:_EXAMINED_MAX]
     for key in (each.key for each in quantities):
         if key not in others:
             yield from _paired(key, numbers)

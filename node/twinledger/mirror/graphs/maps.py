@@ -184,7 +184,8 @@ def _placed(
     best: tuple[tuple[Source, ...], dict[str, Point]] = (), {}
     for geographic in (True, False):
         alike = tuple(source for source in sources if source.geographic == geographic)
-        dots = {t: p for each in alike for t, p in each.read(view, where, DOTS_MAX + 1).items()}
+        points = (each.read(view, where, DOTS_MAX + 1) for each in reversed(alike))
+        dots = {twin_id: point for each in points for twin_id, point in each.items()}
         if len(dots) > len(best[1]):
             best = alike, dots
     return best
@@ -249,7 +250,7 @@ def positions(
     """Returns where twins were at a time."""
     return {
         twin: point
-        for source in sources
+        for source in reversed(sources)
         for twin, point in source.read(view, EVERY_TWIN, DOTS_MAX, twin_ids, time_us).items()
     }
 
@@ -284,8 +285,10 @@ def _converted(number: float, unit: str, wanted: str) -> float | None:
     return number if change is SAME else float(min(max(change.exact(number), -largest), largest))
 
 
-def usual_quantity(view: View, plan: Map, twin_ids: Sequence[str]) -> Quantity | None:
-    """Returns the quantity that says most about twins: many have it, and it varies."""
+def usual_quantity(
+    view: View, plan: Map, twin_ids: Sequence[str], watched: Collection[str] = ()
+) -> Quantity | None:
+    """Returns the quantity that says most: it varies, a rule watches it, and many twins have it."""
     examples = twin_ids[:: len(twin_ids) // _EXAMPLES + 1]
     moments = _moments(plan.span)[1::3]
 
@@ -296,9 +299,9 @@ def usual_quantity(view: View, plan: Map, twin_ids: Sequence[str]) -> Quantity |
         differing = len(set(newest.values())) > 1
         return len(newest) * (3 if changing else differing)
 
-    series_first = sorted(plan.quantities, key=lambda each: each.key, reverse=True)
-    merits = {each: merit(each) for each in series_first[:_CANDIDATES_MAX]}
-    return max(merits, key=merits.__getitem__) if any(merits.values()) else None
+    ordered = sorted(plan.quantities, key=lambda it: (it.key in watched, it.key), reverse=True)
+    merits = {each: points for each in ordered[:_CANDIDATES_MAX] if (points := merit(each))}
+    return max(merits, key=lambda each: (each.key in watched, merits[each]), default=None)
 
 
 def scale(view: View, quantity: Quantity, twin_ids: Sequence[str], span: Span | None) -> Scale:

@@ -5,12 +5,13 @@ const REACH = 22; // how many pixels beside a twin a finger may land
 const ZOOM_MAX = 400;
 const LAND_PIXELS_PER_KM_MAX = 25; // closer than that, a coast would lie visibly in the wrong spot
 const NAMES_MAX = 40;
+const PILE = 2; // dots that are at most so many pixels apart look like one
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 export default {
   template: `
     <div class="map">
-      <svg ref="svg" tabindex="0" role="application" :class="{ zoomed: zoom > 1, over: hovered >= 0, globe: hasLand }"
+      <svg ref="svg" tabindex="0" role="application" :class="{ zoomed: zoom > 1, over: hovered >= 0, globe: hasLand, past }"
            aria-label="Map. The arrow keys choose a twin; plus and minus zoom."
            @pointerdown="press" @pointermove="move" @pointerup="release" @pointercancel="cancel"
            @pointerleave="hovered = -1" @wheel="wheel" @keydown="key">
@@ -33,15 +34,21 @@ export default {
           <rect v-if="n >= dots.length && centres[n]" class="mark" :x="centres[n][0] - 3.5" :y="centres[n][1] - 3.5"
                 width="7" height="7" :style="{ fill: colours[n] }" />
         </template>
+        <g v-for="n in unknown.filter((n) => centres[n])" :data-unknown="ids[n]" :transform="'translate(' + centres[n] + ')'">
+          <circle r="11" /><text y="5">?</text>
+        </g>
         <g v-for="n in troubled.filter((n) => centres[n])" :key="n" :data-troubled="ids[n]"
            :transform="'translate(' + centres[n] + ')'">
           <path class="trouble" d="M0-14L13 9H-13z" /><path class="exclamation" d="M0-5v5m0 5h0" />
         </g>
         <text v-for="{ text, at, n } in names.twins" :class="{ trouble: flagged.has(n) }"
               :x="at[0]" :y="at[1] + 23">{{ text }}</text>
+        <text v-for="pile in piles" class="pile" :x="centres[pile[0]][0]" :y="centres[pile[0]][1] - 16">×{{ pile.length }}</text>
         <circle v-if="centres[chosen]" class="ring" :cx="centres[chosen][0]" :cy="centres[chosen][1]" :r="radius + 9" />
       </svg>
-      <div v-if="centres[hovered]" class="map-tip" :style="tip"><b>{{ ids[hovered] }}</b> {{ labels[hovered] }}</div>
+      <div v-if="centres[hovered]" class="map-tip" :style="tip"><b>{{ ids[hovered] }}</b> {{ labels[hovered] }}
+        <div v-if="pileOf(hovered)">{{ pileOf(hovered).length }} twins are here. Click for the next.</div>
+      </div>
       <div v-if="land" class="map-foot">
         <span class="ruler" :style="{ width: ruler.pixels + 'px' }">{{ ruler.text }}</span><span>{{ land.credit }}</span>
       </div>
@@ -55,7 +62,7 @@ export default {
   emits: ["ready", "choose"],
   data: () => ({
     size: [600, 400], zoom: 1, middle: [0, 0], chosen: -1, hovered: -1,
-    colours: [], widths: [], labels: [], moved: null, troubled: [], route: [],
+    colours: [], widths: [], labels: [], moved: null, troubled: [], unknown: [], route: [], past: false,
   }),
   computed: {
     marked() {
@@ -67,6 +74,15 @@ export default {
     order() {
       // Large dots first, so that they hide no small one.
       return [...this.dots.keys()].sort((a, b) => this.marked.has(b) - this.marked.has(a));
+    },
+    piles() {
+      const points = this.moved ?? this.dots, near = PILE / this.unit, piles = [];
+      points.forEach((point, n) => {
+        if (!point) return;
+        const pile = piles.find(([first]) => point.every((part, axis) => Math.abs(part - points[first][axis]) <= near));
+        pile ? pile.push(n) : piles.push([n]);
+      });
+      return piles.filter((pile) => pile.length > 1);
     },
     fitted() {
       const margin = this.dots.length <= NAMES_MAX ? 2.5 * MARGIN : MARGIN;
@@ -95,15 +111,16 @@ export default {
       return this.route.filter((points) => points.length).map((points) => points.map(this.onScreen));
     },
     names() {
-      // Troubled twins first, then the others, then the largest towns: each only where there is room.
-      const taken = [];
+      // The chosen twin and marked ones first, then the others, then the largest towns: each only where there is room.
+      const taken = this.piles.map(([n]) => [this.centres[n][0], this.centres[n][1] - 20, 10]);
       const fits = ({ text, at: [x, y] }, below, room) => {
         const box = [x, y + below, 3.4 * text.length + room];
         if (x < 0 || y < 0 || x > this.size[0] || y > this.size[1]) return false;
         if (taken.some(([ox, oy, half]) => Math.abs(ox - x) < half + box[2] && Math.abs(oy - box[1]) < 13 + room)) return false;
         return taken.push(box);
       };
-      const wanted = [...this.troubled.slice(0, NAMES_MAX), ...(this.dots.length <= NAMES_MAX ? this.order : [])];
+      const first = [this.chosen, ...this.troubled, ...this.unknown].slice(0, NAMES_MAX);
+      const wanted = [...first, ...(this.dots.length <= NAMES_MAX ? this.order : [])];
       const named = [...new Set(wanted)].filter((n) => this.centres[n]).map((n) => ({ n, text: this.ids[n], at: this.centres[n] }));
       const twins = named.filter((each) => fits(each, 19, 0));
       taken.push(...named.map(({ at }) => [...at, 0]));
@@ -121,7 +138,7 @@ export default {
     },
     tip() {
       const [x, y] = this.centres[this.hovered];
-      return { left: `${x}px`, top: `${y < 56 ? y + 16 : y - 44}px`, translate: `${(-100 * x) / this.size[0]}%` };
+      return { left: `${x}px`, top: `${y + 16}px`, translate: `${(-100 * x) / this.size[0]}% ${y < 76 ? 0 : "calc(-100% - 32px)"}` };
     },
   },
   mounted() {
@@ -208,7 +225,13 @@ export default {
       else this.pan([now[0] - before[0], now[1] - before[1]]);
     },
     release(event) {
-      if (this.fingers.delete(event.pointerId) && this.travelled < 6) this.choose(this.nearest(this.point(event)));
+      if (!this.fingers.delete(event.pointerId) || this.travelled >= 6) return;
+      const n = this.nearest(this.point(event)), pile = this.pileOf(n);
+      this.hovered = pile?.includes(this.chosen) ? pile[(pile.indexOf(this.chosen) + 1) % pile.length] : n;
+      this.choose(this.hovered);
+    },
+    pileOf(n) {
+      return this.piles.find((pile) => pile.includes(n));
     },
     cancel(event) {
       this.fingers.delete(event.pointerId);

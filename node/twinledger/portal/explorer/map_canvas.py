@@ -21,8 +21,8 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import atlas, words
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
 
-_RAMP: Final = ((143, 216, 232), (66, 153, 214), (84, 92, 196), (134, 42, 150), (92, 8, 56))
-"""From light to dark, so that it needs no colour vision. It has neither the accent nor amber."""
+_RAMP: Final = ((143, 216, 232), (66, 153, 214), (48, 84, 190), (16, 24, 88))
+"""From light to dark, so that it needs no colour vision. Only blues, since red means trouble."""
 GRADIENT: Final = f"linear-gradient(to right, {', '.join(f'rgb{each}' for each in _RAMP)})"
 _RARE: Final = 0.1
 """Twins of a model that has at most this share of the dots or lines stand out."""
@@ -197,9 +197,10 @@ class MapCanvas(Element, component="map_canvas.js"):
         """Draws the ring around a twin, or around none if that one is not on the map."""
         self.run_method("encircle", self._numbers.get(twin_id, -1))
 
-    def flag(self, twin_ids: Iterable[str]) -> None:
-        """Marks the twins that need attention, and no others."""
-        self._overlay(troubled=[self._numbers[it] for it in twin_ids if it in self._numbers])
+    def flag(self, **layers: Iterable[str]) -> None:
+        """Marks the twins that are `troubled` or whose condition is `unknown`, and no others."""
+        for name, ids in layers.items():
+            self.overlay(**{name: [self._numbers[it] for it in ids if it in self._numbers]})
 
     def trace(self, route: Route | None, until_us: int | None = None) -> None:
         """Draws a route up to a time, in place of any other."""
@@ -208,10 +209,10 @@ class MapCanvas(Element, component="map_canvas.js"):
             [self._project(it.point) for it in each if until_us is None or it.time_us <= until_us]
             for each in (route.stretches if route and is_alike and route.is_moving else ())
         ]
-        self._overlay(route=stretches)
+        self.overlay(route=stretches)
 
-    def _overlay(self, **layers: object) -> None:
-        """Not as props, with which the outlines would be sent again."""
+    def overlay(self, **layers: object) -> None:
+        """Sets data of the picture. Not as props, with which the outlines would be sent again."""
         if self._layers != self._layers | layers:
             self._layers |= layers
             self.run_method("overlay", layers)

@@ -69,3 +69,24 @@ def test_a_map_with_too_many_twins_keeps_those_that_come_first(fleet, monkeypatc
     monkeypatch.setattr(maps, "DOTS_MAX", 1)
     assert [*ask(fleet, maps.draw).dots] == ["ship"]
     assert [*ask(fleet, maps.draw, first=["truck"]).dots] == ["truck"]
+
+
+@pytest.mark.parametrize(
+    ("meant", "others"),
+    [
+        ("reported/position", ["reported/target", "telemetry/origin", "desired/position"]),
+        ("reported/location", [f"reported/{it}" for it in ("a", "b", "c", "d", "homePosition")]),
+        ("telemetry/gps", ["reported/position"]),
+    ],
+)
+def test_the_map_and_the_route_take_the_same_one_of_several_positions(tmp_path, meant, others):
+    def write(key, longitude):
+        (section, name), value = key.split("/"), {"lon": longitude, "lat": 50.0}
+        if section == "telemetry":
+            return op.record("van", {name: timed([value])})
+        return op.update_twin("van", **{"set" if section == "reported" else section: {name: value}})
+
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        mirrored.run(op.create_twin("van"), write(meant, 8.0), *(write(it, 9.0) for it in others))
+        assert ask(mirrored, maps.draw).dots == {"van": (8.0, 50.0)}
+        assert points(ask(mirrored, routes.of_twin, "van")) == [[(8.0, 50.0)]]

@@ -6,7 +6,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.mirror.alarms.conditions import Troubled, troubled
+from twinledger.mirror.alarms import silences
+from twinledger.mirror.alarms.conditions import Calm, Troubled, troubled
 from twinledger.mirror.graphs import maps, routes
 from twinledger.mirror.graphs.maps import Map, Scale
 from twinledger.mirror.graphs.routes import Route
@@ -41,7 +42,8 @@ from twinledger.proofs.wording.phrases import plural
 _NONE: Final = "none"
 _RETIRED: Final = "Retired twins are left out; retired=true shows them."
 _CODES_MAX: Final = 20
-_TROUBLED_LISTED: Final = 4
+_LISTED: Final = 4
+_EXAMINED_MAX: Final = 50
 
 
 async def show(visit: Visit) -> None:
@@ -68,9 +70,35 @@ async def show(visit: Visit) -> None:
     await page.paint()
 
 
-def _troubled(view: View, where: Filter) -> tuple[Troubled, list[Described]]:
-    every = troubled(view, where)
-    return every, [*conditions.of_twins(view, every.twin_ids[:_TROUBLED_LISTED]).values()]
+def _usual_quantity(view: View, plan: Map, twin_ids: list[str]) -> Quantity | None:
+    examples = map(view.twin, twin_ids[:: len(twin_ids) // _EXAMINED_MAX + 1])
+    rules = (rule for twin in examples for rule in silences.watching(view, twin).values())
+    return maps.usual_quantity(view, plan, twin_ids, {key for it in rules for key in it.paths})
+
+
+class _Attention(NamedTuple):
+    troubled: Troubled
+    first: list[Described]
+    unknown: list[Described]
+    is_whole: bool
+
+
+def _attention(view: View, where: Filter, plan: Map) -> _Attention:
+    """Returns the troubled twins, and the map's others that are silent, hidden or not checked."""
+    every, outlook = troubled(view, where), silences.outlook(view)
+    others = {*plan.twin_ids}.difference(every.twin_ids)
+    has_suspects = outlook.silent or every.doubts or not outlook.sees_all
+    ids = sorted(others if has_suspects else (), key=lambda it: (it not in outlook.silent, it))
+    visible = twins.page(view, Filter(twin_ids=tuple(ids[:_EXAMINED_MAX])), limit=_EXAMINED_MAX)
+    unknown = [
+        each
+        for twin_id, each in conditions.of_twins(view, [it.id for it in visible.items]).items()
+        if each.condition.calm in (Calm.HIDDEN, Calm.NOT_CHECKED)
+        or (each.condition.silence and silences.watching(view, view.twin(twin_id)))
+    ]
+    first = [*conditions.of_twins(view, every.twin_ids[:_LISTED]).values()]
+    is_whole = not ids[_EXAMINED_MAX:] and (outlook.is_whole or not outlook.has_rules)
+    return _Attention(every, first, unknown, is_whole)
 
 
 class _MapPage:
@@ -98,13 +126,12 @@ class _MapPage:
                 self._canvas = MapCanvas(plan, land, models, self._ready, self._choose)
                 earliest_us = plan.span.earliest_us if plan.span else words.now_us()
                 self._slider = TimeSlider(visit, earliest_us, self.paint, playable=True)
+                self._legend = Region("the values", self._read, self._draw_legend, "map-legend")
             with narrow:
                 self.card = _TwinCard(visit, plan, self._slider, self._scales, self._canvas)
                 with elements.card(classes="map-troubled"):
-                    load = partial(visit.ask, _troubled, where)
+                    load = partial(visit.ask, _attention, where, plan)
                     self.troubled = Region("alarms", load, self._draw_troubled, "")
-                with elements.card():
-                    self._legend = Region("the values", self._read, self._draw_legend)
                 with elements.card(classes="stack close"):
                     _filter(visit)
                     elements.note(" ".join(_remarks(plan)))
@@ -119,7 +146,7 @@ class _MapPage:
                 continue
             key = self._visit.parameter(role)
             if key not in (_NONE, *options):
-                usual = await self._visit.ask(maps.usual_quantity, plan, list(ids))
+                usual = await self._visit.ask(_usual_quantity, plan, list(ids))
                 key = usual.key if usual else _NONE
             await self._rescale(role, key)
             with box:
@@ -136,24 +163,32 @@ class _MapPage:
         await self._legend.keep_up()
         await self.card.keep_up()
 
-    def _draw_troubled(self, answer: tuple[Troubled, list[Described]]) -> None:
-        (twin_ids, has_more, doubts), listed = answer
-        self._canvas.flag(twin_ids)
+    def _draw_troubled(self, answer: _Attention) -> None:
+        (twin_ids, has_more, doubts), listed, unknown, is_whole = answer
+        self._canvas.flag(troubled=twin_ids, unknown=[each.condition.twin_id for each in unknown])
         count = "More than " * has_more + plural(len(twin_ids), "twin")
         verb = "needs" if len(twin_ids) == 1 else "need"
         Tag("h2", text=f"{count} {verb} attention now" if twin_ids else "No alarm that you may see")
+        self._list(listed)
+        if missing := len({*twin_ids}.difference(self._plan.twin_ids)):
+            elements.note(f"Not on this map: {missing:,} of them.")
+        if unknown:
+            Tag("h2", text=f"Condition unknown: {plural(len(unknown), 'twin')}, marked “?”")
+            self._list(unknown[:_LISTED])
+        if not is_whole:
+            elements.note("Other twins may be silent, hidden or not checked without a mark.")
+        if twin_ids[_LISTED:] or unknown[_LISTED:] or not is_whole:
+            address = elements.address("/twins", {"q": self._visit.parameter("q")})
+            elements.link("List them all", address, "note")
+        elements.warnings(doubts)
+
+    def _list(self, listed: Sequence[Described]) -> None:
         for each in listed:
             twin_id = each.condition.twin_id
             with elements.line(classes="entry"):
                 elements.button(twin_id, partial(self._point_out, twin_id), "button slight")
                 conditions.mark(each)
                 elements.note(" ".join([*conditions.causes(each), conditions.holder(each)]))
-        if missing := len({*twin_ids}.difference(self._plan.twin_ids)):
-            elements.note(f"Not on this map: {missing:,} of them.")
-        if twin_ids[len(listed) :]:
-            address = elements.address("/twins", {"q": self._visit.parameter("q")})
-            elements.link("List them all", address, "note")
-        elements.warnings(doubts)
 
     async def _ready(self) -> None:
         self._canvas.encircle(self._visit.twin())
@@ -193,6 +228,7 @@ class _MapPage:
             raise
         await self._visit.reload_after_loss(reading.private)
         self._canvas.paint(reading, colour, width)
+        self._canvas.overlay(past=at_us is not None)
         return reading, colour, width
 
     def _keys(self) -> list[str]:
@@ -201,7 +237,7 @@ class _MapPage:
     def _draw_legend(self, answer: tuple[Reading, Scale | None, Scale | None]) -> None:
         reading, colour, width = answer
         if colour:
-            with elements.line():
+            with elements.line(classes="legend-scale"):
                 Tag("h2", text=_title(colour.quantity, self._plan.quantities))
                 models = (self._models[self._plan.models[twin]] for twin in reading.colour)
                 if reading.colour and all(each.is_enum(colour.quantity.key) for each in models):
@@ -329,7 +365,9 @@ def _draw_route(answer: tuple[Route, Map, Background | None] | None) -> None:
     if answer is None:
         return
     route, plan, land = answer
-    with elements.card("Route" if route.is_moving else "Position", classes="route-card"):
+    title, name = "Route" if route.is_moving else "Position", words.key(route.source.keys[0])
+    is_plain = route.source.keys[1:] or name.lower() == "position"
+    with elements.card(title, "" if is_plain else f"by its value “{name}”", "route-card"):
         _whereabouts(route, None)
         MapCanvas(plan, land, {}).trace(route)
         with elements.note(_route_caption(route)):
