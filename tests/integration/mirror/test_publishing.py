@@ -161,7 +161,7 @@ def test_it_says_what_a_buyer_may_miss_and_which_twins_lost_their_page(owner: Ow
     assert not owner.stored.opens_port
     added = owner.type("publish", "add", "Bike", "--values", "a,b,c,d,e,box,note", "--yes")
     assert "such as a recall, add --condition" in added
-    assert "as a part, these are left out: note." in added
+    assert "a list of parts leaves these out: note." in added
     owner.type("publish", "add", BATTERY, "--yes")
     *warnings, migrated = owner.json("publish", "list")["warnings"][:3]
     assert warnings == [

@@ -41,7 +41,7 @@ def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list
         *(values or ["  no value"]),
         *(f"  parts under {parts_text(each)}, linked to their pages" for each in publication.parts),
     ]
-    lines += _order_notes(publication)
+    lines += _order_notes(publication, reach.set_with_alarms)
     if wholes := [each.model for each in new.publications if each.parts and each.model != model]:
         lines.append(f"Pages of {', '.join(wholes)} link to those that are their parts.")
     lines += _ended(previous, publication)
@@ -84,7 +84,7 @@ def _has_series(publication: Publication) -> bool:
     return any(each.startswith("telemetry/") for each in publication.values)
 
 
-def _order_notes(publication: Publication) -> list[str]:
+def _order_notes(publication: Publication, set_with_alarms: Sequence[str] = ()) -> list[str]:
     """Returns which values are the condition, and which a list of parts leaves out."""
     ordered = sorted(publication.values, key=lambda key: not publication.normal_values(key))
     paths = [path_name(key.partition("/")[2]) for key in ordered]
@@ -93,10 +93,10 @@ def _order_notes(publication: Publication) -> list[str]:
         for key, path in zip(ordered, paths, strict=True)
         if (normal := [*map(legible_quote, publication.normal_values(key))])
     ]
-    if paths and not notes:
+    if paths and not (notes or set_with_alarms):
         notes.append("If a value says how a product is, such as a recall, add --condition.")
     if rest := ", ".join(paths[VALUES_OF_PART_MAX:]):
-        notes.append(f"Where such a twin is listed as a part, these are left out: {rest}.")
+        notes.append(f"Unless they are trouble, a list of parts leaves these out: {rest}.")
     return notes
 
 

@@ -19,7 +19,12 @@ from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql.bindings import is_private, keys_by_twin
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import some_names, suggestion
-from twinledger.portal.public.content import RECORD_BYTES_MAX, in_other_form, is_below
+from twinledger.portal.public.content import (
+    RECORD_BYTES_MAX,
+    in_other_form,
+    is_below,
+    keys_set_with_alarms,
+)
 from twinledger.portal.public.label_choice import choice_of
 from twinledger.portal.public.settings import (
     VALUE_PREFIXES,
@@ -37,6 +42,7 @@ _NAMES_MAX: Final = 10_000
 """The distinct names of a model's twins that are compared with a typed one."""
 _TEXT_MAX: Final = RECORD_BYTES_MAX - 200
 """The rest of a leaf is its origin."""
+_EXAMPLES: Final = 20
 _TWINS: Final = schema.twins.c
 
 
@@ -75,6 +81,7 @@ class Reach:
         sold: The twins of the model that the company created, and that others own now.
         bought: The twins of the model that others created, and that the company owns now.
         label_values: What the labels of former owners show; None if nothing was chosen.
+        set_with_alarms: The values that rules make the condition, on each of the first few twins.
     """
 
     model: str
@@ -87,6 +94,7 @@ class Reach:
     sold: int
     bought: int
     label_values: tuple[str, ...] | None
+    set_with_alarms: tuple[str, ...]
 
 
 def choose(
@@ -161,6 +169,8 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
     unpublished = sorted(set(view.connection.scalars(relatives)) & _own_models(view) - published)
     own_count = select(func.count()).where(_TWINS.owner == view.reader.member)
     on_labels = choice_of(view, view.reader.member).publication(model)
+    examples = own_twins(view, settings, model, "", _EXAMPLES)
+    marks = [keys_set_with_alarms(view, view.twin(it)) for it in examples] or [set()]
     return Reach(
         model,
         count(schema.twins),
@@ -172,6 +182,7 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
         sold=_traded(view, model, is_own=False),
         bought=_traded(view, model, is_own=True),
         label_values=on_labels.values if on_labels else None,
+        set_with_alarms=tuple(sorted(set(publication.values).intersection(*marks))),
     )
 
 

@@ -23,6 +23,7 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.names import TwinId, is_rule_version
+from twinledger.mirror.alarms import marks
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.rules import definitions
@@ -40,7 +41,6 @@ from twinledger.twins.models.describing import Part
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import Origin, Property, Series, TwinRecord, relationship_properties
 from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.rules.definitions import ALARMS, Definition
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1.model_pb2 import Model
 
@@ -216,6 +216,12 @@ def _has_had(view: View, twin: TwinRecord, key: str, values: list[str]) -> bool:
     return view.scalar(rows.limit(1)) is not None
 
 
+def keys_set_with_alarms(view: View, twin: TwinRecord) -> set[str]:
+    """Returns the keys that a twin's rules set when they raise an alarm."""
+    rules = map(definitions(view), binding_rules(view.state, twin))
+    return {key for each in rules for key in marks.keys_of(each)}
+
+
 def in_other_form(key: str) -> ColumnElement[bool]:
     """Returns the condition for the properties that are fields of a value, or that hold it."""
     properties, (section, *steps) = schema.properties.c, key.split("/")
@@ -236,13 +242,12 @@ class _Reader:
         self, view: View, settings: PublicSettings, selection: Selection, owner: str
     ) -> None:
         self._view, self._settings, self._selection, self._owner = view, settings, selection, owner
-        self._definition_of = definitions(view)
         self.spent_bytes = 0
 
     def own_twin(self, record: TwinRecord, publication: Publication) -> PublicTwin:
         """Returns the page's twin. Each of its values has a row, even if it does not fit."""
         self.spent_bytes += sum(map(_row_bytes, publication.values))
-        values, set_with_alarms = [], self._set_with_alarms(record)
+        values, set_with_alarms = [], keys_set_with_alarms(self._view, record)
         for key in publication.values:
             value = self._judged(self._value(record.twin_id, key), publication)
             if value.leaf and self.spent_bytes + _value_bytes(value) > BUDGET_BYTES:
@@ -251,17 +256,12 @@ class _Reader:
             values.append(replace(value, is_condition=True) if key in set_with_alarms else value)
         return self._twin(record, values, 0)
 
-    def _set_with_alarms(self, record: TwinRecord) -> set[str]:
-        """Returns the keys that the twin's rules set when they raise an alarm."""
-        rules = map(self._definition_of, binding_rules(self._view.state, record))
-        return {key for each in rules for key in _marks(each)}
-
     def _judged(self, value: PublicValue, publication: Publication) -> PublicValue:
         if normal := publication.normal_values(value.key):
             is_trouble = value.status is Status.RECORDED and not _is_among(value.value, normal)
             return replace(value, is_condition=True, is_trouble=is_trouble)
         rules = filter(is_rule_version, value.origin.authors if value.origin else ())
-        is_trouble = any(value.key in _marks(self._definition_of(each)) for each in rules)
+        is_trouble = any(marks.is_mark(self._view, each, value.key) for each in rules)
         return replace(value, is_condition=is_trouble, is_trouble=is_trouble)
 
     def parts(self, twin_id: TwinId, publication: Publication) -> Iterator[PublicPart]:
@@ -278,9 +278,13 @@ class _Reader:
                     yield PublicPart(self._part(record, of_part), relationship, leaf)
 
     def _part(self, record: TwinRecord, publication: Publication) -> PublicTwin:
-        ordered = sorted(publication.values, key=lambda key: not publication.normal_values(key))
-        keys = ordered[:VALUES_OF_PART_MAX]
-        values = [self._judged(self._value(record.twin_id, key), publication) for key in keys]
+        """Returns a part with its first few values. Those that are trouble come first."""
+        marked = {it.key for it in marks.of_twins(self._view, [record.twin_id])[record.twin_id]}
+        stated = [it for it in publication.values if it in marked or publication.normal_values(it)]
+        wanted = dict.fromkeys([*stated, *publication.values[:VALUES_OF_PART_MAX]])
+        judged = (self._judged(self._value(record.twin_id, key), publication) for key in wanted)
+        values = sorted(judged, key=lambda it: not it.is_trouble)[:VALUES_OF_PART_MAX]
+        keys = [it.key for it in values]
         self.spent_bytes += sum(map(_row_bytes, keys)) + sum(map(_value_bytes, values))
         return self._twin(record, values, len(publication.values) - len(keys))
 
@@ -330,12 +334,6 @@ class _Reader:
     def _record(self, twin_id: TwinId, leaf_key: bytes) -> bytes | None:
         position = state_kinds.LeafPosition(twin_id, leaf_key)
         return self._view.state.get(state_kinds.leaf_record_key(position, Code.CONFIG_INVALID))
-
-
-def _marks(rule: Definition) -> set[str]:
-    """Returns the keys that a rule sets to a constant while it raises an alarm."""
-    actions = rule.actions if rule.protectable(ALARMS) else ()
-    return {key for it in actions for key, node in it.assignments if node.name == "literal"}
 
 
 def _is_among(value: CanonicalValue, texts: list[str]) -> bool:

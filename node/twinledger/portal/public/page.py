@@ -205,10 +205,12 @@ def _condition(edition: Edition, words: Words, *, is_troubled: bool) -> _Html:
         lines.append(_element("div", name, *values, data_twin=part.record.twin_id))
     if more := len(parts[_TROUBLED_PARTS_MAX:]):
         lines.append(_element("p", f"And {phrases.plural(more, 'more part')}, listed below."))
+    if is_cut := edition.content.more_parts:
+        lines.append(_element("p", "It has more parts than fit here. Their condition is unknown."))
     if is_troubled:
         tone, title, advice = "trouble", "Needs attention", "Ask its owner before you use it."
     elif any(each.status is Status.RECORDED for each in stated):
-        tone, title, advice = "stated", "Condition", None
+        tone, title, advice = "unknown" if is_cut else "stated", "Condition", None
     else:
         tone, title = "unknown", "Condition unknown"
         advice = "Its owner has published no value as its condition. Ask whether it is fit for use."
@@ -269,10 +271,17 @@ def _values(words: Words) -> _Html:
         label = _element("dt", words.label(each.key))
         if each.status is Status.RECORDED:
             tag = "div.trouble" if each.is_trouble else "div"
-            rows.append(_element(tag, label, _value(words, each.key, each.value)))
+            rows.append(_element(tag, label, _value(words, each.key, each.value), _sampled(each)))
         else:
             rows.append(_element("div", label, _element("dd.missing", MISSING[each.status])))
     return _element("dl", *rows)
+
+
+def _sampled(value: PublicValue) -> _Html | None:
+    """Returns the time of a series' sample, which may be long before the page's."""
+    if value.observed_at_us is None or not value.key.startswith("telemetry/"):
+        return None
+    return _element("dd.note", "on ", _time(value.key, "observed", value.observed_at_us))
 
 
 def _value(words: Words, key: str, value: CanonicalValue) -> _Html:

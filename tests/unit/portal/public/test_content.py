@@ -5,9 +5,11 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.execution.ruling import adopted, definition
 from tests.support.mirror import products
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import DATABASES, empty_database
+from twinledger.cli.publishing.disclosure import announcement
 from twinledger.client import operations as op
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public import choosing
@@ -131,3 +133,15 @@ def test_a_publication_is_chosen_and_counts_the_twins_that_were_traded(mirrored:
         reach = choosing.reach(view, SETTINGS, choosing.choose(view, "Bike", ["km"], [], []))
     assert (reach.twins, reach.sold, reach.bought) == (3, 1, 1)
     assert reach.values == (choosing.PublishedValue("reported/km", "", 2, 0, 0),)
+
+
+def test_publishing_advises_a_condition_only_if_no_rule_sets_one(mirrored: Mirrored):
+    rule = 'when heat > 8 then raise warm set quality = "quarantined"'
+    mirrored.run(*adopted(definition(rule, "cold", 'model "Box"')))
+    mirrored.run(op.create_twin("box", model="Box"))
+    for key, is_advised in (("reported/quality", False), ("reported/heat", True)):
+        chosen = Publication(model="Box", values=[key])
+        new = SETTINGS.publishing(chosen)
+        with mirrored.database.reading() as connection:
+            reach = choosing.reach(View.open(connection, UTILITY.identity, 0), new, chosen)
+        assert ("--condition" in " ".join(announcement(reach, SETTINGS, new))) is is_advised

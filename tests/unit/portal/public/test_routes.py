@@ -23,7 +23,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.reading.view import View
-from twinledger.portal.public import routes
+from twinledger.portal.public import content, routes
 from twinledger.portal.public.editions import EDITION_US, TICKET_US, Editions
 from twinledger.portal.public.settings import Condition, PartRelationship, Publication
 from twinledger.portal.public.supervising import Freshness
@@ -169,6 +169,35 @@ def test_a_value_is_trouble_unless_it_is_as_its_owner_calls_normal_also_in_a_par
         site.publish(publications=[pack, module.model_copy(update={"conditions": (health,)})])
         assert condition_of(site, "pack")[0] == tone
     assert "Its part Module pack-m1State of health: 91" in condition_of(site, "pack")[1]
+
+
+def test_a_parts_trouble_is_shown_although_it_is_its_last_value(site: Site):
+    rule = 'when heat > 8 then raise warm set quality = "quarantined"'
+    site.write(*adopted(definition(rule, "cold", 'model "Box"')))
+    site.write(op.create_twin("box", model="Box"), op.relate("box", "fittedIn", "pack"))
+    site.write(op.update_twin("box", set={"heat": 14}))
+    keys = [f"reported/{name}" for name in (*"abcdef", "quality")]
+    named = [Condition(key=key, normal="0") for key in keys[:-1]]
+    box = Publication(model="Box", values=keys, conditions=named)
+    site.publish(publications=[products.PUBLICATIONS[0], box])
+    assert "boxquality: quarantined" in condition_of(site, "pack")[1]
+    (part,) = site.get(site.path("pack") + ".json").json()["parts"]
+    assert (len(part["values"]), part["more_values"]) == (6, 1)
+
+
+def test_a_page_without_room_for_its_parts_does_not_state_a_condition(site: Site, monkeypatch):
+    monkeypatch.setattr(content, "_PART_BYTES", content.BUDGET_BYTES)
+    pack, module, _ = products.PUBLICATIONS
+    recall = Condition(key="reported/recall", normal="false")
+    site.publish(publications=[pack.model_copy(update={"conditions": (recall,)}), module])
+    tone, text = condition_of(site, "pack")
+    assert (tone, "Their condition is unknown" in text) == ("unknown", True)
+
+
+def test_a_sample_has_its_own_time_outside_the_fold(site: Site):
+    unfolded = site.get(site.path("pack")).body.decode().partition("<details")[0]
+    assert "°Con 1 January 2025 at 00:00:00 UTC" in re.sub("<[^>]*>", "", unfolded)
+    assert unfolded.count('data-field="observed"') == 1
 
 
 def test_a_sample_is_not_credited_to_whoever_last_wrote_to_its_series(site: Site):
