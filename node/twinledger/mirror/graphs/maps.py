@@ -9,6 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from functools import partial
 from typing import Final
 
 from twinledger.inputs.units import SAME, conversion
@@ -247,12 +248,14 @@ def _moments(span: Span | None) -> list[int]:
 def positions(
     view: View, sources: Sequence[Source], twin_ids: Sequence[str], time_us: int | None
 ) -> dict[str, Point]:
-    """Returns where twins were at a time."""
-    return {
-        twin: point
-        for source in reversed(sources)
-        for twin, point in source.read(view, EVERY_TWIN, DOTS_MAX, twin_ids, time_us).items()
-    }
+    """Returns where twins were at a time. Before its first position, a twin has no other."""
+    points, rest = dict[str, Point](), twin_ids
+    for source in sources:
+        read = partial(source.read, view, EVERY_TWIN, DOTS_MAX, rest)
+        points |= read(time_us) if rest else {}
+        present = read(None) if rest and time_us is not None and source != sources[-1] else {}
+        rest = [each for each in rest if each not in points and each not in present]
+    return points
 
 
 def numbers(

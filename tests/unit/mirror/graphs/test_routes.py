@@ -90,3 +90,13 @@ def test_the_map_and_the_route_take_the_same_one_of_several_positions(tmp_path, 
         mirrored.run(op.create_twin("van"), write(meant, 8.0), *(write(it, 9.0) for it in others))
         assert ask(mirrored, maps.draw).dots == {"van": (8.0, 50.0)}
         assert points(ask(mirrored, routes.of_twin, "van")) == [[(8.0, 50.0)]]
+
+
+def test_before_its_first_position_a_twin_is_not_at_its_target(tmp_path):
+    ((time_us, fix),) = timed([{"lon": 8.0, "lat": 50.0}])
+    target = {"target": [(time_us - 10, {"lon": 9.0, "lat": 50.0})]}
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        mirrored.run(op.create_twin("van"), op.record("van", {"gps": [(time_us, fix)]} | target))
+        sources = ask(mirrored, maps.draw).sources
+        places = [ask(mirrored, maps.positions, sources, ["van"], time_us + it) for it in (-5, 0)]
+    assert (len(sources), places) == (2, [{}, {"van": (8.0, 50.0)}])
