@@ -502,14 +502,14 @@ def press_verify(page: Page, *edits: str, twin="pump", address="pump", proof=Non
 
 
 def test_a_true_public_page_is_proven_with_its_signers_and_what_the_site_adds(visitor):
-    verdict, values, gaps, signers, *rest = press_verify(visitor)
-    assert verdict == "PROVEN"
+    verdict, values, gaps, signers, *_ = press_verify(visitor)
+    assert verdict == "The record is genuine"
     assert values.startswith("This page has 3 values as the ledger held them on ")
     assert gaps.startswith('NOT checked: pump\'s "Price" (not recorded). The ledger may hold')
     assert "83.1235 (recorded as 83.123456789)" in visitor.inner_text("main")
     assert values.endswith(f"UTC (block {pump().size - 1}).")
     assert signers == "Signed by 2 of its 2 companies: maker and utility."
-    assert any("Compare it with a label's" in line for line in rest)
+    assert "Compare it with a label's" in visitor.text_content("#verify-result details")
     assert "no recall (recorded as no)" in visitor.inner_text("main")
 
 
