@@ -3,7 +3,7 @@
 from typing import Final, NamedTuple
 
 from twinledger.mirror.alarms import conditions as alarm_conditions
-from twinledger.mirror.alarms import coverage, silences
+from twinledger.mirror.alarms import silences
 from twinledger.mirror.alarms.conditions import Troubled
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import history, overview
@@ -56,7 +56,6 @@ async def show(visit: Visit) -> None:
     questions = Region("questions", lambda: visit.ask(compare.invitations), _questions, "")
     with elements.card("What happened last", f"times in {viewer_zone.name()}"):
         recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
-    await coverage.wait(visit.mirror, visit.identity)
     await attention.reload()
     await visit.present()
     for reload in (inbox_link.reload, figures.reload, questions.reload, recent.reload):

@@ -11,7 +11,6 @@ from nicegui import ui
 from nicegui.events import GenericEventArguments
 
 from twinledger.ledger.escapes import escape_path
-from twinledger.mirror.alarms import coverage
 from twinledger.mirror.reading import facets
 from twinledger.mirror.reading.answers import ModelInUse, Quantity, is_series
 from twinledger.mirror.reading.filtering import filters, model_scope
@@ -182,9 +181,8 @@ async def show(visit: Visit) -> None:
         return table
 
     region = Region("twins", load, partial(twin_table.draw, visit))
-    await coverage.wait(visit.mirror, visit.identity)
     await region.reload()
-    if query.sort == BY_CONDITION and not query.after:
+    if not query.after:
         visit.follow(region.keep_up)
 
 
