@@ -20,16 +20,10 @@ from twinledger.ledger.json_form import to_json
 from twinledger.proofs.wording.phrases import plural
 
 COMMANDS: Final = {
-    "list": LazyCommand(
-        "twinledger.cli.mirror.alarms", "list_alarms", "mirror", "List the open or closed alarms."
-    ),
-    "time": LazyCommand(
-        "twinledger.cli.mirror.exposure", "time", "mirror", "Add up the time out of range."
-    ),
-    "episodes": LazyCommand(
-        "twinledger.cli.mirror.exposure", "episodes", "mirror", "List when a rule's condition held."
-    ),
-    "close": LazyCommand(__name__, "close", "client", "Close a twin's alarms of one name."),
+    "list": LazyCommand("mirror.alarms:list_alarms", "List the open or closed alarms.", "mirror"),
+    "time": LazyCommand("mirror.exposure", "Add up the time out of range.", "mirror"),
+    "episodes": LazyCommand("mirror.exposure", "List when a rule's condition held.", "mirror"),
+    "close": LazyCommand("alarms", "Close a twin's alarms of one name."),
 }
 
 

@@ -1,170 +1,70 @@
 """The table of top-level commands, each with its module and the extra that it needs."""
 
+from typing import Final
+
 import click
 
 from twinledger.cli import former_names
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
-_HERE = "twinledger.cli"
-
-_TRYING = "To try it out"
-_USING = "Everyday commands"
-_CHECKING = "For auditors and lawyers"
-_ADMINISTERING = "For a company's admins"
-_OPERATING = "For operators"
-_RARE = "Less often needed"
-
-COMMANDS = {
-    "devnet": LazyCommand(
-        f"{_HERE}.local.devnet", "devnet", "node", "Run a trial ledger on this machine.", _TRYING
-    ),
-    "demo": LazyCommand(
-        f"{_HERE}.local.demo", "demo", "demo", "Watch one of six stories on a new ledger.", _TRYING
-    ),
-    "twin": LazyCommand(
-        f"{_HERE}.twins.group", "twin", "client", "Create, change, read and prove twins.", _USING
-    ),
+COMMANDS: Final = {
+    "devnet": LazyCommand("local.devnet", "Run a trial ledger on this machine.", "node"),
+    "demo": LazyCommand("local.demo", "Watch one of six stories on a new ledger.", "demo"),
+    "twin": LazyCommand("twins.group", "Create, change, read and prove twins."),
     "import": LazyCommand(
-        f"{_HERE}.exchange.importing",
-        "import_files",
-        "client",
-        "Bring samples, twins and models in from files.",
-        _USING,
+        "exchange.importing:import_files", "Bring samples, twins and models in from files."
     ),
     "export": LazyCommand(
-        f"{_HERE}.exchange.exporting",
-        "export",
-        "client",
-        "Take twins, models and samples out, as an archive or as tables.",
-        _USING,
+        "exchange.exporting", "Take twins, models and samples out, as an archive or as tables."
     ),
-    "model": LazyCommand(
-        f"{_HERE}.models", "model", "client", "Define the types of twins.", _USING
-    ),
-    "rule": LazyCommand(
-        f"{_HERE}.rules.group",
-        "rule",
-        "client",
-        "Agree on rules that act by themselves.",
-        _USING,
-    ),
-    "alarm": LazyCommand(
-        f"{_HERE}.alarms", "alarm", "client", "List raised events, and close them.", _USING
-    ),
-    "access": LazyCommand(
-        f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
-    ),
-    "approval": LazyCommand(
-        f"{_HERE}.approvals", "approval", "client", "Answer changes that wait for approval.", _USING
-    ),
+    "model": LazyCommand("models", "Define the types of twins."),
+    "rule": LazyCommand("rules.group", "Agree on rules that act by themselves."),
+    "alarm": LazyCommand("alarms", "List raised events, and close them."),
+    "access": LazyCommand("twins.access", "Decide who may read or change a twin."),
+    "approval": LazyCommand("approvals", "Answer changes that wait for approval."),
     "publish": LazyCommand(
-        f"{_HERE}.publishing.group",
-        "publish",
-        "mirror",
+        "publishing.group",
         "Give your products a page that anybody with their label can open.",
-        _USING,
+        "mirror",
     ),
-    "verify": LazyCommand(
-        f"{_HERE}.verify", "verify", "client", "Check a proof file, offline.", _CHECKING
-    ),
-    "verifier": LazyCommand(
-        f"{_HERE}.verifier",
-        "verifier",
-        "client",
-        "Write a web page that checks proof files, offline.",
-        _CHECKING,
-    ),
+    "verify": LazyCommand("verify", "Check a proof file, offline."),
+    "verifier": LazyCommand("verifier", "Write a web page that checks proof files, offline."),
     "block": LazyCommand(
-        f"{_HERE}.transactions.block",
-        "block_commands",
-        "client",
+        "transactions.block:block_commands",
         "Read the numbered batches in which changes are recorded.",
-        _CHECKING,
     ),
     "identity": LazyCommand(
-        f"{_HERE}.consortium.identity",
-        "identity",
-        "client",
-        "Register and revoke your company's people and devices.",
-        _ADMINISTERING,
+        "consortium.identity", "Register and revoke your company's people and devices."
     ),
     "consortium": LazyCommand(
-        f"{_HERE}.consortium.group",
-        "consortium",
-        "client",
-        "Join, see the members, and vote on members and limits.",
-        _ADMINISTERING,
+        "consortium.group", "Join, see the members, and vote on members and limits."
     ),
-    "genesis": LazyCommand(
-        f"{_HERE}.consortium.genesis",
-        "genesis",
-        "client",
-        "Found a new ledger with other companies.",
-        _ADMINISTERING,
-    ),
-    "node": LazyCommand(
-        f"{_HERE}.nodes.group",
-        "node",
-        "client",
-        "Set up, run, back up and check your company's server.",
-        _OPERATING,
-    ),
+    "genesis": LazyCommand("consortium.genesis", "Found a new ledger with other companies."),
+    "node": LazyCommand("nodes.group", "Set up, run, back up and check your company's server."),
     "mirror": LazyCommand(
-        f"{_HERE}.mirror.group",
-        "mirror",
-        "client",
-        "Run your company's explorer, REST interface and SQL copy.",
-        _OPERATING,
+        "mirror.group", "Run your company's explorer, REST interface and SQL copy."
     ),
-    "connect": LazyCommand(
-        f"{_HERE}.connect",
-        "connect",
-        "connectors",
-        "Connect a plant's machines to the ledger.",
-        _OPERATING,
-    ),
+    "connect": LazyCommand("connect", "Connect a plant's machines to the ledger.", "connectors"),
     "prediction": LazyCommand(
-        f"{_HERE}.mirror.predictions",
-        "prediction",
-        "mirror",
-        "Compare forecasts and anomaly scores with what happened.",
-        _RARE,
+        "mirror.predictions", "Compare forecasts and anomaly scores with what happened.", "mirror"
     ),
     "content": LazyCommand(
-        f"{_HERE}.content.status",
-        "content",
-        "client",
-        "See who holds private values and files, and who erased them.",
-        _RARE,
+        "content.status", "See who holds private values and files, and who erased them."
     ),
     "tx": LazyCommand(
-        f"{_HERE}.transactions.tx",
-        "tx",
-        "client",
-        "Send changes (transactions) from a file; look up their outcome.",
-        _RARE,
+        "transactions.tx", "Send changes (transactions) from a file; look up their outcome."
     ),
-    "keygen": LazyCommand(
-        f"{_HERE}.consortium.keygen",
-        "keygen",
-        "client",
-        "Make a key with which a person or device signs.",
-        _RARE,
-    ),
-    "token": LazyCommand(
-        f"{_HERE}.nodes.token",
-        "token",
-        "client",
-        "Print what a tool such as grpcurl needs to call a node.",
-        _RARE,
-    ),
-    "sim": LazyCommand(
-        f"{_HERE}.local.sim",
-        "sim",
-        "client",
-        "Test twinledger itself against simulated crashes.",
-        _RARE,
-    ),
+    "keygen": LazyCommand("consortium.keygen", "Make a key with which a person or device signs."),
+    "token": LazyCommand("nodes.token", "Print what a tool such as grpcurl needs to call a node."),
+    "sim": LazyCommand("local.sim", "Test twinledger itself against simulated crashes."),
+}
+HEADINGS: Final = {
+    "To try it out": "devnet demo",
+    "Everyday commands": "twin import export model rule alarm access approval publish",
+    "For auditors and lawyers": "verify verifier block",
+    "For a company's admins": "identity consortium genesis",
+    "For operators": "node mirror connect",
+    "Less often needed": "prediction content tx keygen token sim",
 }
 
 
@@ -180,6 +80,7 @@ def _print_version(context: click.Context, _option: click.Parameter, wanted: boo
 
 @click.group(
     cls=LazyGroup,
+    headings=HEADINGS,
     lazy_commands=COMMANDS,
     context_settings={"help_option_names": ["-h", "--help"]},
     example="""

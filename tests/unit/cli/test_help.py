@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.cli.running import Run
 from tests.unit.cli.written_commands import ALL, LEAVES, commands_of, understand
-from twinledger.cli.root import COMMANDS
+from twinledger.cli.root import COMMANDS, HEADINGS
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.twins import group as twin_group
 from twinledger.files import extras
@@ -120,7 +120,8 @@ def test_no_line_in_a_list_of_commands_is_cut_off(path: tuple[str, ...], run: Ru
 def test_the_commands_are_listed_by_who_needs_them(run: Run) -> None:
     output = run("--help").output
     assert "For auditors and lawyers:\n  verify " in output
-    assert all(output.count(f"{each.heading}:") == 1 for each in COMMANDS.values())
+    assert all(output.count(f"{each}:") == 1 for each in HEADINGS)
+    assert " ".join(HEADINGS.values()).split() == [*COMMANDS]
 
 
 def test_a_help_begins_with_the_everyday_commands_and_options(run: Run) -> None:

@@ -6,43 +6,28 @@ import click
 
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
-_HERE: Final = "twinledger.cli.mirror"
-
 COMMANDS: Final = {
-    "run": LazyCommand(f"{_HERE}.run", "run", "mirror", "Run a mirror until it is stopped."),
+    "run": LazyCommand("mirror.run", "Run a mirror until it is stopped.", "mirror"),
     "status": LazyCommand(
-        f"{_HERE}.status", "status", "mirror", "Show a mirror's address, and how far it has come."
+        "mirror.status", "Show a mirror's address, and how far it has come.", "mirror"
     ),
     "check": LazyCommand(
-        f"{_HERE}.check", "check_mirror", "mirror", "Check a mirror against what members signed."
+        "mirror.check:check_mirror", "Check a mirror against what members signed.", "mirror"
     ),
     "compact": LazyCommand(
-        f"{_HERE}.compact", "compact_mirror", "mirror", "Free the passing totals that 1.1.0 stored."
+        "mirror.compact:compact_mirror", "Free the passing totals that 1.1.0 stored.", "mirror"
     ),
-    "drop-lake": LazyCommand(
-        f"{_HERE}.iceberg", "drop_lake", "mirror", "Delete a mirror's Iceberg tables."
-    ),
+    "drop-lake": LazyCommand("mirror.iceberg", "Delete a mirror's Iceberg tables.", "mirror"),
     "adopt-lake": LazyCommand(
-        f"{_HERE}.iceberg", "adopt_lake", "mirror", "Give a restored mirror its Iceberg tables."
+        "mirror.iceberg", "Give a restored mirror its Iceberg tables.", "mirror"
     ),
-    "seal": LazyCommand(f"{_HERE}.lake", "seal", "mirror", "Seal your private samples now."),
-    "retire": LazyCommand(
-        f"{_HERE}.lake", "retire", "mirror", "Tell your node that a mirror is destroyed."
-    ),
-    "tiles-token": LazyCommand(
-        f"{_HERE}.tiles",
-        "tiles_token",
-        "client",
-        "Print a pass for outside monitors of the ledger.",
-    ),
-    "login": LazyCommand(
-        f"{_HERE}.logins", "login", "mirror", "Say who may look from other machines."
-    ),
-    "token": LazyCommand(
-        f"{_HERE}.tokens", "token", "mirror", "Say which applications may read and write."
-    ),
+    "seal": LazyCommand("mirror.lake", "Seal your private samples now.", "mirror"),
+    "retire": LazyCommand("mirror.lake", "Tell your node that a mirror is destroyed.", "mirror"),
+    "tiles-token": LazyCommand("mirror.tiles", "Print a pass for outside monitors of the ledger."),
+    "login": LazyCommand("mirror.logins", "Say who may look from other machines.", "mirror"),
+    "token": LazyCommand("mirror.tokens", "Say which applications may read and write.", "mirror"),
     "webhook": LazyCommand(
-        f"{_HERE}.webhooks", "webhook", "mirror", "Test webhooks, and resend what they set aside."
+        "mirror.webhooks", "Test webhooks, and resend what they set aside.", "mirror"
     ),
 }
 

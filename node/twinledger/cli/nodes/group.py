@@ -6,38 +6,22 @@ import click
 
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
-_HERE: Final = "twinledger.cli.nodes"
-
 COMMANDS: Final = {
-    "setup": LazyCommand(f"{_HERE}.setup", "setup", "node", "Make a new node ready to run."),
-    "init": LazyCommand(f"{_HERE}.run", "init", "node", "Write only a node's settings and data."),
-    "check": LazyCommand(f"{_HERE}.check", "check", "node", "Test a node's setup before a start."),
-    "run": LazyCommand(f"{_HERE}.run", "run", "node", "Run a node until it is stopped."),
-    "status": LazyCommand(
-        f"{_HERE}.status", "status", "client", "Show a node's status, or why it stopped."
-    ),
-    "rotate-key": LazyCommand(f"{_HERE}.rotation", "rotate_key", "node", "Give a node new keys."),
-    "transfer-leadership": LazyCommand(
-        f"{_HERE}.operating", "transfer_leadership", "client", "Make another node the leader."
-    ),
-    "drain": LazyCommand(f"{_HERE}.operating", "drain", "client", "Make a node safe to stop."),
-    "shut-out": LazyCommand(
-        f"{_HERE}.operating", "shut_out", "client", "Cut a node off from a member's nodes."
-    ),
-    "token": LazyCommand(
-        f"{_HERE}.token", "token", "client", "Print a header with which grpcurl may call a node."
-    ),
-    "backup": LazyCommand(
-        f"{_HERE}.backup", "backup", "node", "Back up a node's copy of the ledger."
-    ),
-    "restore": LazyCommand(
-        f"{_HERE}.backup", "restore", "node", "Make a new node's data folder from a backup."
-    ),
-    "audit": LazyCommand(
-        f"{_HERE}.audit", "audit", "node", "Check every record in a stopped node's data."
-    ),
+    "setup": LazyCommand("nodes.setup", "Make a new node ready to run.", "node"),
+    "init": LazyCommand("nodes.run", "Write only a node's settings and data.", "node"),
+    "check": LazyCommand("nodes.check", "Test a node's setup before a start.", "node"),
+    "run": LazyCommand("nodes.run", "Run a node until it is stopped.", "node"),
+    "status": LazyCommand("nodes.status", "Show a node's status, or why it stopped."),
+    "rotate-key": LazyCommand("nodes.rotation", "Give a node new keys.", "node"),
+    "transfer-leadership": LazyCommand("nodes.operating", "Make another node the leader."),
+    "drain": LazyCommand("nodes.operating", "Make a node safe to stop."),
+    "shut-out": LazyCommand("nodes.operating", "Cut a node off from a member's nodes."),
+    "token": LazyCommand("nodes.token", "Print a header with which grpcurl may call a node."),
+    "backup": LazyCommand("nodes.backup", "Back up a node's copy of the ledger.", "node"),
+    "restore": LazyCommand("nodes.backup", "Make a new node's data folder from a backup.", "node"),
+    "audit": LazyCommand("nodes.audit", "Check every record in a stopped node's data.", "node"),
     "drill": LazyCommand(
-        f"{_HERE}.audit", "drill", "node", "Show on copies that damage to the data is noticed."
+        "nodes.audit", "Show on copies that damage to the data is noticed.", "node"
     ),
 }
 

@@ -6,29 +6,17 @@ import click
 
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
-_HERE: Final = "twinledger.cli.rules"
-
 COMMANDS: Final = {
-    "check": LazyCommand(
-        f"{_HERE}.checking", "check", "client", "Check a rule's file, and explain it."
-    ),
+    "check": LazyCommand("rules.checking", "Check a rule's file, and explain it."),
     "try": LazyCommand(
-        f"{_HERE}.trying", "try_command", "mirror", "Show what a rule would have done in the past."
+        "rules.trying:try_command", "Show what a rule would have done in the past.", "mirror"
     ),
-    "add": LazyCommand(f"{_HERE}.changing", "add", "client", "Put a rule on the ledger."),
-    "accept": LazyCommand(
-        f"{_HERE}.changing", "accept", "client", "Bind your company's twins by a rule."
-    ),
-    "list": LazyCommand(
-        f"{_HERE}.reading", "list_rules", "client", "List the rules, and who has accepted them."
-    ),
-    "show": LazyCommand(f"{_HERE}.reading", "show", "client", "Show a rule, and what it may do."),
-    "trigger": LazyCommand(
-        f"{_HERE}.triggering", "trigger", "client", "Have a rule do now what is due for a twin."
-    ),
-    "disable": LazyCommand(
-        f"{_HERE}.changing", "disable", "client", "Free your company's twins from a rule."
-    ),
+    "add": LazyCommand("rules.changing", "Put a rule on the ledger."),
+    "accept": LazyCommand("rules.changing", "Bind your company's twins by a rule."),
+    "list": LazyCommand("rules.reading:list_rules", "List the rules, and who has accepted them."),
+    "show": LazyCommand("rules.reading", "Show a rule, and what it may do."),
+    "trigger": LazyCommand("rules.triggering", "Have a rule do now what is due for a twin."),
+    "disable": LazyCommand("rules.changing", "Free your company's twins from a rule."),
 }
 
 

@@ -1,6 +1,6 @@
 """What every command has: `--json`, `--explain`, and a help with everyday things first."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from difflib import get_close_matches
 from itertools import groupby
 from typing import Any, Final
@@ -74,10 +74,17 @@ class ExampledGroup(ExampledCommand, click.Group):
 
     command_class = ExampledCommand
 
-    def __init__(self, *args: Any, everyday: str = "", **kwargs: Any) -> None:
-        """`everyday` has the names of the commands that the help lists first, in their order."""
+    def __init__(
+        self,
+        *args: Any,
+        everyday: str = "",
+        headings: Mapping[str, str] | None = None,
+        **kwargs: Any,
+    ) -> None:
+        """The help begins with the commands that `everyday` names, or else each of `headings`."""
         super().__init__(*args, **kwargs)
-        self.everyday = everyday.split()
+        headings = headings or {"Everyday commands": everyday}
+        self._headings = {name: it for it, names in headings.items() for name in names.split()}
 
     def list_commands(self, _ctx: click.Context) -> list[str]:
         """Returns the names of the commands that are not hidden."""
@@ -87,12 +94,6 @@ class ExampledGroup(ExampledCommand, click.Group):
         """Returns a command's whole first line, which click would cut off."""
         return (self.commands[name].help or "").partition("\n")[0]
 
-    def heading(self, name: str) -> str:
-        """Returns the heading under which the help lists a command."""
-        if not self.everyday:
-            return "Commands"
-        return "Everyday commands" if name in self.everyday else "Other commands"
-
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Lists the commands before the options."""
         self.format_commands(ctx, formatter)
@@ -100,9 +101,10 @@ class ExampledGroup(ExampledCommand, click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Lists the commands by their headings, the everyday ones first."""
-        names = dict.fromkeys([*self.everyday, *self.list_commands(ctx)])
+        names = dict.fromkeys([*self._headings, *self.list_commands(ctx)])
         width = max(map(len, names))
-        for heading, group in groupby(names, self.heading):
+        other = "Other commands" if self._headings else "Commands"
+        for heading, group in groupby(names, lambda name: self._headings.get(name, other)):
             with formatter.section(heading):
                 formatter.write_dl([(name.ljust(width), self.summary(name)) for name in group])
 

@@ -28,27 +28,14 @@ class LazyCommand:
     """A command that is imported on demand.
 
     Attributes:
-        module: The module that defines it.
-        attribute: Its name in that module.
-        extra: The extra to install if a library is missing, at import or while it runs.
+        source: Its module within `twinledger.cli`, with `:function` if that has another name.
         help: One line for the list of commands; the command has its own help text.
-        heading: The heading under which it is listed; commands that share one stand together.
-        is_long: Whether `help` is shortened for completion.
+        extra: The extra to install if a library is missing, at import or while it runs.
     """
 
-    module: str
-    attribute: str
-    extra: str
+    source: str
     help: str
-    heading: str = ""
-    is_long: bool = False
-
-    @property
-    def hint(self) -> str:
-        """The text beside its name when a shell completes it."""
-        if self.is_long:
-            return click.Command(None, help=self.help).get_short_help_str()
-        return self.help
+    extra: str = "client"
 
 
 class LazyGroup(ExampledGroup):
@@ -59,10 +46,16 @@ class LazyGroup(ExampledGroup):
         hidden_commands: The functions that make the commands that no help lists.
     """
 
-    def __init__(self, *args: Any, lazy_commands: dict[str, LazyCommand], **kwargs: Any) -> None:
-        """The help lists the commands in the order of `lazy_commands`."""
+    def __init__(
+        self,
+        *args: Any,
+        lazy_commands: dict[str, LazyCommand],
+        shortens_hints: bool = False,
+        **kwargs: Any,
+    ) -> None:
+        """The help has the order of `lazy_commands`. A shell's hints are their lines of help."""
         super().__init__(*args, **kwargs)
-        self._lazy_commands = lazy_commands
+        self._lazy_commands, self._shortens_hints = lazy_commands, shortens_hints
         self.when_loaded: dict[str, Callable[[Any], None]] = {}
         self.hidden_commands: dict[str, Callable[[], click.Command]] = {}
 
@@ -80,12 +73,14 @@ class LazyGroup(ExampledGroup):
         if entry is None:
             return self.hidden_commands[cmd_name]() if cmd_name in self.hidden_commands else None
         require_platform(entry.extra)
+        module, _, function = entry.source.partition(":")
+        function = function or cmd_name.replace("-", "_")
         try:
-            command = getattr(import_module(entry.module), entry.attribute)
+            command = getattr(import_module(f"twinledger.cli.{module}"), function)
         except ModuleNotFoundError as error:
             raise missing_extra(entry.extra, error) from error
         if not isinstance(command, click.Command):
-            raise LedgerError(Code.INTERNAL, f"{entry.module}.{entry.attribute} is no command")
+            raise LedgerError(Code.INTERNAL, f"{module}.{function} is no command")
         if extend := self.when_loaded.pop(cmd_name, None):
             extend(command)
         return command
@@ -94,14 +89,10 @@ class LazyGroup(ExampledGroup):
         """Returns a command's line without importing it."""
         return self._lazy_commands[name].help
 
-    def heading(self, name: str) -> str:
-        """Returns the heading in the table, if that has one."""
-        return self._lazy_commands[name].heading or super().heading(name)
-
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         """Completes a command's name without importing any: some may lack their libraries."""
         commands = [
-            CompletionItem(name, help=entry.hint)
+            CompletionItem(name, help=_short(entry.help) if self._shortens_hints else entry.help)
             for name, entry in self._lazy_commands.items()
             if name.startswith(incomplete)
         ]
@@ -140,3 +131,7 @@ class LazyGroup(ExampledGroup):
             # Some commands import slow or optional parts only when they run.
             entry = self._lazy_commands.get(ctx.invoked_subcommand or "")
             raise missing_extra(entry.extra if entry else "client", error) from error
+
+
+def _short(line: str) -> str:
+    return click.Command(None, help=line).get_short_help_str()

@@ -1,153 +1,116 @@
 """`twinledger twin`: change, read and watch twins."""
 
+from typing import Final
+
 import click
 
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
-
-def _command(module: str, attribute: str, first_line_of_help: str) -> LazyCommand:
-    return LazyCommand(
-        f"twinledger.cli.{module}", attribute, "client", first_line_of_help, is_long=True
-    )
-
-
-COMMANDS = {
-    "answer": _command(
+COMMANDS: Final = {
+    "answer": LazyCommand(
         "twins.devices",
-        "answer",
         "Answers a request as a device: it is done, with a VALUE if it has a result, or it failed.",
     ),
-    "attach": _command(
+    "attach": LazyCommand(
         "content.files",
-        "attach",
         "Attaches a file to a twin, or a new version of it. Only its readers' nodes get it.",
     ),
-    "command": _command(
-        "twins.devices",
-        "send_command",
+    "command": LazyCommand(
+        "twins.devices:send_command",
         "Asks a twin's devices to do something, such as reboot, with a VALUE if it needs one.",
     ),
-    "commands": _command(
-        "twins.devices",
-        "list_commands",
+    "commands": LazyCommand(
+        "twins.devices:list_commands",
         "Shows a device the requests that wait for its answer, oldest first.",
     ),
-    "correct": _command(
-        "twins.corrections", "correct", "Gives the sample of a TIME another VALUE, or withdraws it."
+    "correct": LazyCommand(
+        "twins.corrections", "Gives the sample of a TIME another VALUE, or withdraws it."
     ),
-    "corrections": _command(
-        "twins.corrections",
-        "list_corrections",
+    "corrections": LazyCommand(
+        "twins.corrections:list_corrections",
         "Lists the corrected samples of a series: old and new value, who, when and why.",
     ),
-    "create": _command(
-        "twins.writing", "create", "Creates a twin, owned by the member that signs."
+    "create": LazyCommand("twins.writing", "Creates a twin, owned by the member that signs."),
+    "custody": LazyCommand("twins.custody", "Shows who has a twin's thing, and who had it when."),
+    "diff": LazyCommand(
+        "twins.reading", "Shows how a twin changed from A to B, by default to now."
     ),
-    "custody": _command(
-        "twins.custody", "custody", "Shows who has a twin's thing, and who had it when."
-    ),
-    "diff": _command(
-        "twins.reading", "diff", "Shows how a twin changed from A to B, by default to now."
-    ),
-    "erase": _command(
+    "erase": LazyCommand(
         "content.sharing",
-        "erase",
         "Erases the private properties, files and series at or below NAME, for good.",
     ),
-    "evidence": _command(
+    "evidence": LazyCommand(
         "twins.evidence",
-        "evidence",
         "Writes one file with a twin's values, alarms, work orders and owners, for a dispute.",
     ),
-    "fetch": _command(
-        "content.files", "fetch", "Fetches a twin's file, and checks it against the ledger."
+    "fetch": LazyCommand(
+        "content.files", "Fetches a twin's file, and checks it against the ledger."
     ),
-    "files": _command(
-        "content.files", "files", "Lists a twin's files. Only readers see their sizes and types."
+    "files": LazyCommand(
+        "content.files", "Lists a twin's files. Only readers see their sizes and types."
     ),
-    "get": _command(
+    "get": LazyCommand(
         "twins.reading",
-        "get",
         "Shows a twin: its properties, where each value came from, its relationships and series.",
     ),
-    "hand-over": _command(
+    "hand-over": LazyCommand(
         "twins.custody",
-        "hand_over",
         "Hands a twin's thing over to another member, whose operator must accept it.",
     ),
-    "history": _command(
-        "twins.reading",
-        "history",
-        "Shows every update of a twin, oldest first, with its authors and times.",
+    "history": LazyCommand(
+        "twins.reading", "Shows every update of a twin, oldest first, with its authors and times."
     ),
-    "list": _command("twins.reading", "list_twins", "Lists twins in the order of their ids."),
-    "migrate": _command(
-        "twins.writing",
-        "migrate",
-        "Moves a twin to another version of its MODEL, or gives it its first one.",
+    "list": LazyCommand("twins.reading:list_twins", "Lists twins in the order of their ids."),
+    "migrate": LazyCommand(
+        "twins.writing", "Moves a twin to another version of its MODEL, or gives it its first one."
     ),
-    "prove": _command(
-        "twins.proving",
-        "prove",
-        "Writes a file that proves to anyone what the ledger says about a twin.",
+    "prove": LazyCommand(
+        "twins.proving", "Writes a file that proves to anyone what the ledger says about a twin."
     ),
-    "qr": _command(
-        "publishing.qr",
-        "qr",
-        "Prints the address and QR code of a twin's public page, or writes labels.",
+    "qr": LazyCommand(
+        "publishing.qr", "Prints the address and QR code of a twin's public page, or writes labels."
     ),
-    "record": _command(
+    "record": LazyCommand(
         "twins.samples",
-        "record",
         "Adds samples to a series of a twin: one VALUE dated now, or all those of a file.",
     ),
-    "relate": _command(
-        "twins.writing",
-        "relate",
-        "Links one twin to another by a relationship NAME, such as feeds.",
+    "relate": LazyCommand(
+        "twins.writing", "Links one twin to another by a relationship NAME, such as feeds."
     ),
-    "report": _command(
+    "report": LazyCommand(
         "twins.custody",
-        "report",
         "Records, as the owner, that the custodian has lost a twin's thing or does not answer.",
     ),
-    "retire": _command(
+    "retire": LazyCommand(
         "twins.writing",
-        "retire",
         "Retires a twin: it stays readable for ever, but its properties can no longer change.",
     ),
-    "samples": _command(
-        "twins.samples",
-        "print_samples",
+    "samples": LazyCommand(
+        "twins.samples:print_samples",
         "Prints the samples of a series as CSV, in the order in which they were recorded.",
     ),
-    "set": _command(
-        "twins.writing", "set_properties", "Changes properties of a twin, all or none."
+    "set": LazyCommand(
+        "twins.writing:set_properties", "Changes properties of a twin, all or none."
     ),
-    "share": _command(
+    "share": LazyCommand(
         "content.sharing",
-        "share",
         "Adds readers to the private properties, files and series at or below NAME.",
     ),
-    "totals": _command(
+    "totals": LazyCommand(
         "twins.totals",
-        "totals",
         "Shows the count, minimum, maximum, sum and mean of a series over whole hours.",
     ),
-    "trace": _command(
+    "trace": LazyCommand(
         "twins.reading",
-        "trace",
         "Follows a twin's relationships and shows the twins reached, nearest first.",
     ),
-    "unrelate": _command("twins.writing", "unrelate", "Removes a relationship."),
-    "unshare": _command(
+    "unrelate": LazyCommand("twins.writing", "Removes a relationship."),
+    "unshare": LazyCommand(
         "content.sharing",
-        "unshare",
         "Removes readers from the private properties, files and series at or below NAME.",
     ),
-    "watch": _command(
+    "watch": LazyCommand(
         "twins.reading",
-        "watch",
         "Shows updates as they happen, until Ctrl-C; none is missed if a node fails.",
     ),
 }
@@ -157,6 +120,7 @@ COMMANDS = {
     cls=LazyGroup,
     everyday="create get set list record samples totals history relate hand-over prove evidence",
     lazy_commands=COMMANDS,
+    shortens_hints=True,
     example="""
 twinledger twin create pump-7 flow=12.5 state=on
 twinledger twin set pump-7 flow=13.0 --expected-version 1

@@ -33,7 +33,7 @@ def test_commands_options_and_paths_are_offered(line: str, expected: list[str]) 
 
 
 def test_a_command_whose_library_is_not_installed_does_not_break_completion() -> None:
-    absent = LazyCommand("a_library_that_is_not_installed", "run", "node", "Run.")
+    absent = LazyCommand("a_library_that_is_not_installed", "Run.", "node")
     group = LazyGroup(lazy_commands={"run": absent}, example="twinledger run")
     assert offered(group, "") == ["run"]
 
