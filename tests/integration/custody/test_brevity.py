@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.cli.user import User
 from twinledger import testing
+from twinledger.ledger.roles import Role
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -68,6 +69,18 @@ def test_a_sale_with_one_rule_takes_150_words_and_one_warning(market, is_warm):
         f"access grant {twin_id} member:maker:operator write",
     ):
         assert approved.index(fact) < approved.index("It was executed.")
+
+
+def test_the_buyer_gets_one_warning_for_a_logger_that_is_locked_out_of_two_series(market):
+    market.admit("maker/probe", Role.DEVICE)
+    market.client().twins.create("logged")
+    market.client("maker/probe").linearize()
+    readings = {name: [(time.time_ns() // 1000, 1.0)] for name in ("heat", "wet")}
+    market.client("maker/probe").twins.record("logged", readings)
+    asked, number = ask_for_sale(market, "logged")
+    approved = User().type("approval", "approve", number, *access(market, "polar"))
+    assert (asked.count("Warning"), approved.count("Warning")) == (0, 1)
+    assert "maker/probe records telemetry/heat and telemetry/wet of logged" in approved
 
 
 def test_explain_adds_the_caveats_of_a_sale_and_json_always_has_them(market):

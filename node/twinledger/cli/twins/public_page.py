@@ -36,7 +36,7 @@ async def warn_if_page_ends(
         staying = f"The label of {twin_name(twin.id)} keeps working, but its public page shows"
         if owner and owner != twin.owner:
             text = f"{staying} only what {owner} chooses, instead of your values."
-            warn([Finding("PUBLIC_PAGE_ENDS", text, twin=twin_id)])
+            warn([Finding("PUBLIC_PAGE_ENDS", text, twin=twin_id, cause="transfer")])
         elif model and not stored.publication(model):
             step = next_command(Step.PUBLISH, model=model)
             text = f"{staying} no values until you publish {model} too: `{step}`"

@@ -11,6 +11,7 @@ from twinledger.client.plans.consequences.faults import LACKS_RIGHT, effect_of_l
 from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS, needs_of
 from twinledger.client.plans.consequences.rulebook import Standing
 from twinledger.client.plans.consequences.terms import kept_content, kept_series
+from twinledger.client.reading.best_effort import some
 from twinledger.client.records.rules import RuleVersion
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.catalogue.steps import Step
@@ -63,7 +64,22 @@ def compare(before: Excerpt, after: Excerpt, member: str) -> list[Finding]:
         ]
         left = {*faults(after.after(puts, member), running)}
         added = [each for each in added if each.code != LACKS_RIGHT or each in left]
-    return [*changes, *first_few(fleet_changes), *first_few(advice), *first_few(added)]
+    return [*changes, *first_few(fleet_changes), *first_few(advice), *first_few(_by_writer(added))]
+
+
+def _by_writer(findings: list[Finding]) -> list[Finding]:
+    """Returns findings with only one for a device that is locked out of several series."""
+    groups = dict[object, list[Finding]]()
+    for it in findings:
+        key = it.replace(it.fields["path"], "", 1) if it.code == "WRITER_LOCKED_OUT" else it
+        groups.setdefault((it.code, str(key)), []).append(it)
+    merged = []
+    for first, *rest in groups.values():
+        if rest:
+            paths = some([it.fields["path"] for it in (first, *rest)])
+            text = first.replace(first.fields["path"], paths, 1)
+        merged.append(Finding(first.code, text, **first.fields) if rest else first)
+    return merged
 
 
 def rebound(before: Excerpt, after: Excerpt) -> set[str]:
