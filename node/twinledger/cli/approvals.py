@@ -233,14 +233,16 @@ def _agreed_to(operation: Operation) -> Sequence[str]:
     return operation.transfer_twin.rules
 
 
-def _print_rules(operations: Sequence[Operation], rules: Mapping[str, RuleRecord]) -> None:
+def _print_rules(
+    operations: Sequence[Operation], rules: Mapping[str, RuleRecord], *, brief: bool = False
+) -> None:
     """Prints the text of each version once, however many twins it comes with."""
     unprinted = {**rules}
     for each in operations:
         versions = _agreed_to(each)
         for rule in [unprinted.pop(it) for it in versions if it in unprinted]:
             click.echo()
-            if each.HasField("transfer_twin"):
+            if brief and each.HasField("transfer_twin"):
                 print_following(rule)
             else:
                 click.echo(f"{rule.id}:")
@@ -299,7 +301,7 @@ def _print_question(
         return
     click.echo(f"{printable(approval.asker)} asks ({legible_quote(approval.reason)}) to:")
     print_operations(approval.operations, full=full)
-    _print_rules(approval.operations, rules)
+    _print_rules(approval.operations, rules, brief=True)
     if preview is not None:
         print_preview(preview, full=full, brief=True)
 

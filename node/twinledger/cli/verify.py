@@ -337,15 +337,13 @@ def _page_errors(page: Path) -> Iterator[None]:
 
 
 def _print(proven: Proven, *, brief: bool) -> None:
-    overview, with_limits = proven.overview, brief or explains()
-    # A script may read the signers and the details, so a file or a pipe always gets them.
-    with_more = with_limits or not sys.stdout.isatty()
+    # A script may read any section, so a file or a pipe always gets them.
+    overview, with_more = proven.overview, brief or not sys.stdout.isatty() or explains()
     sections = [_section("PROVEN" if proven.is_complete else "PROVEN IN PART", overview)]
     if with_more:
         width = max(len(member) for member, _ in proven.signatures)
         signatures = [f"{member:<{width}}  {words}" for member, words in proven.signatures]
         sections.append(_section("WHO SIGNED", [*signatures, proven.quorum_sentence]))
-    if with_limits:
         sections.append(_section("WHAT THIS DOES NOT PROVE", proven.not_proven))
     if with_more and not brief:
         sections.append(_in_full(proven, overview))

@@ -71,7 +71,7 @@ def test_a_sale_with_one_rule_takes_150_words_and_one_warning(market, is_warm):
         assert approved.index(fact) < approved.index("It was executed.")
 
 
-def test_the_buyer_gets_one_warning_for_a_logger_that_is_locked_out_of_two_series(market):
+def test_each_side_gets_one_warning_for_a_logger_that_is_locked_out_of_two_series(market):
     market.admit("maker/probe", Role.DEVICE)
     market.client().twins.create("logged")
     market.client("maker/probe").linearize()
@@ -79,7 +79,7 @@ def test_the_buyer_gets_one_warning_for_a_logger_that_is_locked_out_of_two_serie
     market.client("maker/probe").twins.record("logged", readings)
     asked, number = ask_for_sale(market, "logged")
     approved = User().type("approval", "approve", number, *access(market, "polar"))
-    assert (asked.count("Warning"), approved.count("Warning")) == (0, 1)
+    assert (asked.count("Warning"), approved.count("Warning")) == (1, 1)
     assert "maker/probe records telemetry/heat and telemetry/wet of logged" in approved
 
 

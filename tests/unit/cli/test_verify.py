@@ -38,7 +38,7 @@ def test_a_proof_from_genesis_is_proven_under_the_chain_id(name: str, tmp_path: 
     assert done.exit_code == 0, done.output
     assert done.output.startswith("PROVEN\n")
     titles = [line for line in done.output.splitlines() if line and not line.startswith("  ")]
-    assert titles == ["PROVEN", "WHO SIGNED", "TECHNICAL DETAILS", "(--explain says more)"]
+    assert titles == ["PROVEN", "WHO SIGNED", "WHAT THIS DOES NOT PROVE", "TECHNICAL DETAILS"]
 
 
 @pytest.mark.parametrize("name", [name for name, case in CASES.items() if case.head])
@@ -278,7 +278,7 @@ def titles_in(output: str) -> list[str]:
 
 
 def test_a_long_statement_follows_the_overview_the_signers_and_the_limits(tmp_path: Path, run: Run):
-    output, brief = (run(*passport(tmp_path), each).output for each in ("--explain", "--brief"))
+    output, brief = (run(*passport(tmp_path), *each).output for each in ([], ["--brief"]))
     result = json.loads(run(*passport(tmp_path), "--json").output)
 
     assert titles_in(brief) == ["PROVEN", "WHO SIGNED", "WHAT THIS DOES NOT PROVE"]

@@ -41,7 +41,7 @@ else:
 
 _TERMS: Final = "twinledger.asking"
 _HINT_SECONDS: Final = 2.0
-_FOR_THE_BUYER: Final = ("APPROVAL_NEEDS_ADMIN", "RULE_LACKS_RIGHT", "WRITER_LOCKED_OUT")
+_FOR_THE_BUYER: Final = ("APPROVAL_NEEDS_ADMIN", "RULE_LACKS_RIGHT")
 
 
 def ask_options(command: Command) -> Callable[..., Any]:

@@ -271,6 +271,6 @@ def _of_writers(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator[F
         )
         if not (is_enough and access.decide(device, Permission.WRITE, path).allowed):
             text = harmless(f"The device {name} records {path} of {twin_id}")
-            reason = "may not write there" if is_enough else "needs a sign-off"
-            text += f", and will be refused: it {reason}."
+            reason = "until it is granted write there" if is_enough else "as it needs a sign-off"
+            text += f". Its readings will be refused {reason}."
             yield Finding("WRITER_LOCKED_OUT", text, twin=twin_id, path=path, identity=name)

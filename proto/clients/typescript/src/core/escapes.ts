@@ -206,11 +206,6 @@ export function twinName(twinId: string): string {
   return TWIN.name(twinId);
 }
 
-/** Returns the name that one segment of a path stands for. */
-export function segmentName(segment: string): string {
-  return SEGMENT.name(segment);
-}
-
 /** Returns the name that `escapePath` turns into this path, or else the text as it is. */
 export function pathName(path: string): string {
   if (!path.includes(MARKER)) return path;

@@ -11,7 +11,6 @@ import { sha512 } from "@noble/hashes/sha2.js";
 import { concat, toLatin1 } from "./bytes.js";
 import { fail } from "./errors.js";
 
-export const SUITE_ED25519 = 1;
 export const PUBLIC_KEY_SIZE = 32;
 export const SIGNATURE_SIZE = 64;
 

@@ -46,6 +46,7 @@ export function tripOf(it: CheckedExcursion): Trip {
   const authors = readings.hours.length
     ? `${say("devices", readings.hours, readings.recordings)} `
     : "";
+  const later = it.laterBlocks ? `${say("later_blocks", it)} ` : "";
   return {
     fromMs: Math.max(ms(fromUs), firstMs - marginMs),
     toMs: Math.min(ms(toUs), lastMs + marginMs),
@@ -57,6 +58,6 @@ export function tripOf(it: CheckedExcursion): Trip {
     ]),
     legs,
     excursions: figures.excursions.map((each) => [ms(each.startUs), ms(each.untilUs)]),
-    caption: `${authors}The sender chose the period: ${say("span", fromUs, toUs)}. The ledger is shown as of ${say("dated", it.header.timeUs)}. The file does not prove the unit.`,
+    caption: `${authors}The sender chose the period: ${say("span", fromUs, toUs)}. The ledger is shown as of ${say("dated", it.header.timeUs)}. ${later}Proven is what was recorded: not that it is true, its unit, or who is at fault.`,
   };
 }
