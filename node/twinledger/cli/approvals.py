@@ -50,7 +50,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import legible_quote, printable, shortened
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.proofs.wording.phrases import listing, without_escapes
 from twinledger.twins.approvals import Seat
 from twinledger.twins.rules.records import version_name

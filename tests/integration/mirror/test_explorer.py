@@ -296,8 +296,8 @@ def test_a_visitor_finds_out_why_a_work_order_exists_and_proves_an_event(site, p
 
     firings.get_by_role("link", name="boiler-1").first.click()
     expect(card(page, "Rules")).to_contain_text(re.compile("“cold”fired .*“stop”failed "))
-    expect(card(page, "Events")).to_contain_text(f"cold ({MARKUP})")
-    card(page, "Events").get_by_role("button", name="Verify").click()
+    event = card(page, "History").locator(".entry", has_text=f"event cold ({MARKUP})").first
+    event.get_by_role("button", name="Verify").click()
     expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
     assert page.locator("main img, main script, main b").count() == 0
     assert not scrolls_sideways(page)

@@ -37,8 +37,7 @@ from twinledger.client.operations import register_model
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.json_form import operation_json
 from twinledger.proofs.building.reads import block_claim
-from twinledger.proofs.wording.catalogue import variants
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe, variants
 from twinledger.proofs.wording.phrases import rounded
 from twinledger.v1.operation_pb2 import Operation
 

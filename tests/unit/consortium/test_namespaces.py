@@ -16,7 +16,7 @@ from twinledger.consortium.namespaces import GRANTS_MAX, holder_of, require_name
 from twinledger.consortium.rules import DEFAULT_RULES
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.v1.governance_pb2 import Propose
 from twinledger.v1.operation_pb2 import Operation
 

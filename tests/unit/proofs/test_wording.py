@@ -35,8 +35,7 @@ from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import trusted_head, verify
-from twinledger.proofs.wording.catalogue import SOURCES, complete, say
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import SOURCES, complete, describe, say
 from twinledger.proofs.wording.phrases import moment, value
 from twinledger.twins.reading import relationships
 from twinledger.v1.operation_pb2 import Operation

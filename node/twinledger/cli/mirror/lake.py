@@ -11,7 +11,11 @@ import click
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection, verified_connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_warnings, spinner, wants_json
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_warnings,
+    spinner,
+)
 from twinledger.client.internal.connection import transport_of
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
@@ -65,12 +69,10 @@ def seal(connection: Connection, files: Files, omit_missing: bool, seconds: floa
                 if time.monotonic() >= end_s:
                     raise LedgerError(Code.MIRROR_NOT_READY, message="The mirror is still sealing.")
                 time.sleep(_POLL_SECONDS)
-    if wants_json():
-        print_json({"member": member, "height": request.height})
-    else:
-        click.echo(
-            f"All private samples that {member} owns are sealed, up to block {request.height}."
-        )
+    print_answer(
+        {"member": member, "height": request.height},
+        f"All private samples that {member} owns are sealed, up to block {request.height}.",
+    )
     print_warnings(lake_status(files.folder)[1])
 
 
@@ -123,10 +125,7 @@ def retire(connection: Connection, name: str) -> None:
     the file lake-name in that mirror's folder held. It needs an admin.
     """
     connection.run(lambda ledger: transport_of(ledger).confirm(name, retired=True))
-    if wants_json():
-        print_json({"retired": name})
-    else:
-        click.echo(f"Your node no longer waits for the mirror {name}.")
+    print_answer({"retired": name}, f"Your node no longer waits for the mirror {name}.")
 
 
 def lake_status(mirror_folder: Path) -> tuple[LakeReport | None, list[str]]:

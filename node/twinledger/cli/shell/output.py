@@ -245,7 +245,7 @@ def progress_bar(line_seconds: float | None = None) -> Iterator[Callable[[str, i
 
     def show(stage: str, done: int, total: int) -> None:
         nonlocal printed_at
-        stage = stage[:1].upper() + stage[1:]
+        stage = phrases.capital(stage)
         if stage not in current:
             for task in current.values():
                 bar.remove_task(task)

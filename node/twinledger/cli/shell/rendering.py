@@ -28,10 +28,10 @@ from twinledger.proofs.wording.phrases import plural, without_escapes
 from twinledger.v1 import access_pb2
 
 if TYPE_CHECKING:
-    from twinledger.proofs.wording import operations as operation_wording
+    from twinledger.proofs.wording import catalogue
     from twinledger.twins import fleets
 else:
-    operation_wording = deferred("twinledger.proofs.wording.operations")
+    catalogue = deferred("twinledger.proofs.wording.catalogue")
     fleets = deferred("twinledger.twins.fleets")
 
 _SUMMARY_LENGTH_MAX: Final = 300
@@ -162,7 +162,7 @@ def _operation_text(operation: Operation, full: bool) -> str:
     if fields["operation"] is None:
         return "(not disclosed)"
     if fields["operation"] not in _TERSE:
-        return without_escapes(operation_wording.describe(operation, done=False))
+        return without_escapes(catalogue.describe(operation, done=False))
     related = [relationship_name(fields["name"])] if "name" in fields else []
     related += [twin_name(fields[name]) for name in ("target", "successor") if name in fields]
     changes = [_change_text(change, full) for change in fields.get("changes", [])]

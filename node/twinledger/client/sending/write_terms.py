@@ -128,12 +128,6 @@ class KnownTwin:
     until_us: int = CALENDAR_END_US
     series: dict[str, SeriesTerms] = field(default_factory=dict)
 
-    def is_new_beside_private(self, name: str) -> bool:
-        """Returns whether a series would begin in public beside private ones. It needs `binds`."""
-        terms = self.series[name]
-        may_write = terms.next and not terms.next.refusal
-        return bool(self.number and may_write and not (terms.is_private or terms.has_public))
-
 
 class KnownTerms:
     """The terms of one writer, for one task at a time.

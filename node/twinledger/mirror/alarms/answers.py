@@ -223,6 +223,11 @@ class AlarmGroup:
     newest: RaisedAlarm
     latest: RaisedAlarm | None = None
 
+    @property
+    def current(self) -> RaisedAlarm:
+        """The one that tells how the twin is doing."""
+        return self.latest or self.newest
+
 
 def without_private_values(alarm: RaisedAlarm) -> RaisedAlarm:
     """Returns an alarm without the figures and times that it has from private samples."""

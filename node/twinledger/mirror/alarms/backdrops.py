@@ -18,6 +18,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.graphs.coordinates import number_in
 from twinledger.mirror.reading import custody, rules, twins
 from twinledger.mirror.reading.answers import Chart, Page
 from twinledger.mirror.reading.custody import Holder, Tenure
@@ -149,7 +150,7 @@ def _comparisons(
 def _constant(node: Node) -> float | None:
     if not (node.paths or node.reads_now):
         with suppress(EvaluationError, LedgerError):
-            return _number(Budget(INT_MAX).evaluate(node, lambda _: MISSING, 0))
+            return number_in(Budget(INT_MAX).evaluate(node, lambda _: MISSING, 0))
     return None
 
 
@@ -157,8 +158,8 @@ def _steps(view: View, twin_id: str, key: str, period: Period) -> list[Step]:
     """Returns the numbers of a property during a period; none if the reader may not read it."""
     first = twins.values_at(view, key, twin_ids=[twin_id], time_us=period.from_us).values()
     later = samples.page(view, twin_id, key, limit=_STEPS_MAX, **period._asdict())
-    steps = [(period.from_us, _number(each.value)) for each in first]
-    steps += [(each.time_us, _number(each.value)) for each in later.items]
+    steps = [(period.from_us, number_in(each.value)) for each in first]
+    steps += [(each.time_us, number_in(each.value)) for each in later.items]
     change = schema.changes.c
     removals = select(change.time_us).filter_by(twin_id=twin_id, key=key, removed=True)
     removals = removals.where(period.includes(change.time_us), change.height <= view.height)
@@ -167,7 +168,3 @@ def _steps(view: View, twin_id: str, key: str, period: Period) -> list[Step]:
         return []
     steps = sorted([*steps, *((time_us, None) for time_us in removed_us)], key=itemgetter(0))
     return [next(equal) for _, equal in groupby(steps, itemgetter(1))]
-
-
-def _number(value: object) -> float | None:
-    return float(value) if type(value) is int or type(value) is float else None

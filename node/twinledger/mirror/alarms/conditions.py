@@ -30,6 +30,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS, Effect
 from twinledger.twins.custody import find_custody
 from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules.records import split_version_name
 
 TROUBLED_MAX: Final = 1_000
 _NAMES_MAX: Final = 3
@@ -207,6 +208,5 @@ def _reads(view: View, twin: TwinRecord, version: str) -> bool:
     """Returns whether the reader could tell that the inputs of a rule are missing or stale."""
     if view.visibility.whole:
         return True
-    rule, _, number = version.partition("@")
-    inputs = access.inputs_for(view, twin.twin_id, rule, int(number))
+    inputs = access.inputs_for(view, twin.twin_id, *split_version_name(version))
     return access.reads_inputs(view, twin.twin_id, inputs)

@@ -8,7 +8,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.mirror.alarms.answers import RaisedAlarm, Spell
 from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind, Verdict
-from twinledger.proofs.wording import entries, phrases, units
+from twinledger.proofs.wording import phrases, units
 
 _OUTDATED: Final = "figures may be outdated"
 
@@ -17,7 +17,7 @@ def length(span_us: int) -> str:
     """Returns `45 seconds` or `2 hours and 5 minutes`."""
     if span_us < MINUTE_US:
         return phrases.plural(span_us // SECOND_US, "second")
-    return entries.duration(span_us)
+    return phrases.duration(span_us)
 
 
 def minutes(span_us: int) -> str:

@@ -31,6 +31,7 @@ from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.binding import binding_rules
 from twinledger.twins.rules.definitions import FAMILY
 from twinledger.twins.rules.expressions import RELATED, Node, related_path
+from twinledger.twins.rules.records import split_version_name
 
 _MISSED_READINGS: Final = 5
 _INTERVAL_US_MAX: Final = 7 * DAY_US
@@ -83,16 +84,12 @@ class _Span(NamedTuple):
         return self.latest_us + max(_MISSED_READINGS * min(interval_us, _INTERVAL_US_MAX), HOUR_US)
 
 
-def condition_named(view: View, version: str) -> Condition:
-    """Returns the condition of a rule's version, such as `acme/cold@2`."""
-    rule, _, number = version.partition("@")
-    return condition_of(view, rule, int(number))
-
-
 def watching(view: View, twin: TwinRecord) -> dict[str, Condition]:
     """Returns the versions that bind a twin and raise alarms, with their conditions."""
     rules = view.once((watching, twin.twin_id), lambda: binding_rules(view.state, twin))
-    conditions = {it: condition_named(view, it) for it in rules if not twin.retired}
+    conditions = {
+        it: condition_of(view, *split_version_name(it)) for it in rules if not twin.retired
+    }
     return {version: it for version, it in conditions.items() if it.names}
 
 

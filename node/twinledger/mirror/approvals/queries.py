@@ -30,7 +30,7 @@ from twinledger.mirror.reading.paging import Paging, check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.queries.approval_outlook import changed_bindings, waits_for
 from twinledger.twins import approval_ground
 from twinledger.twins.access import KEEPERS

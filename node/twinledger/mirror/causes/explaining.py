@@ -33,7 +33,7 @@ from twinledger.mirror.reading.sql.old_samples import (
     table_for,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.twins.operations.registry import observed_at_us
 from twinledger.twins.rules import old_data, records
 from twinledger.twins.rules.deciding import NOTICES

@@ -132,21 +132,14 @@ def read_whole(store: Store, file: LakeFile) -> Iterator[pa.Table]:
     return (_group(source, number, names) for number in range(source.num_row_groups))
 
 
-def read_groups(
-    store: Store,
-    file: LakeFile,
-    first_slot: int = 0,
-    last_slot: int = INT_MAX,
-    columns: Sequence[str] = (),
-) -> Iterator[pa.Table]:
-    """Yields those row groups of a public file that may have some slots, and fetches no others.
+def read_groups(store: Store, file: LakeFile) -> Iterator[pa.Table]:
+    """Yields the row groups of a public file, one after the other.
 
     Raises:
         LedgerError: LAKE_UNAVAILABLE or LAKE_DAMAGED.
     """
-    for number, (first, last) in enumerate(group_slots(file)):
-        if first <= last_slot and last >= first_slot:
-            yield read_group(store, file, number, columns)
+    for number in range(len(group_slots(file))):
+        yield read_group(store, file, number, ())
 
 
 def group_slots(file: LakeFile) -> list[tuple[int, int]]:

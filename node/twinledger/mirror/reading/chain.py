@@ -34,7 +34,7 @@ from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql.lookups import clamped
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.v1.operation_pb2 import Operation
 
 _BLOCKS: Final = schema.blocks.c

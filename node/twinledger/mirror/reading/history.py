@@ -35,7 +35,7 @@ from twinledger.mirror.reading.sql.old_samples import (
     Need,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.queries.updates import WHOLE_BLOCK, updates_of
 from twinledger.twins.content.records import Content
 from twinledger.twins.operations.registry import read_operation
@@ -204,25 +204,6 @@ def of_transaction(view: View, height: int, index: int, operations: range) -> li
     messages = (x for x in updates_in(view, height, index)[0] if x.operation_index in operations)
     updates = map(TwinUpdate.from_message, disclosed(view, messages))
     return [_entries(view.briefly(), TwinId(each.twin_id), [each])[0] for each in updates]
-
-
-def raised(
-    view: View, twin_id: str, *, until_us: int | None = None, limit: int = 100
-) -> list[HistoryEntry]:
-    """Returns a twin's newest events up to an effective time, as far as they may be read."""
-    check_limit(limit)
-    twin, kind = view.twin(twin_id), EventKind.EVENT_RAISED.value
-    query = _locations().where(
-        _UPDATES.twin_id == twin_id, _UPDATES.height <= view.height, _UPDATES.kind == kind
-    )
-    if until_us is not None:
-        query = query.where(_is_until(until_us))
-    # For others than these, a short list would tell how many events are withheld.
-    examined = limit if view.visibility.whole else PAGE_MAX
-    messages = _read(view, view.rows(query.order_by(_UPDATES.version.desc()).limit(examined)))
-    updates = (TwinUpdate.from_message(view.visibility.update(each)) for each in messages)
-    readable = (each for each in updates if each.operation.raise_event.name)
-    return list(_entries(view, twin.twin_id, list(islice(readable, limit))))
 
 
 def last_put(view: View, content: Content, until_us: int | None) -> Content | None:

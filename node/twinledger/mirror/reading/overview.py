@@ -87,11 +87,6 @@ def overview(view: View, progress: Progress) -> Overview:
     return Overview(agreed.name, newest, _counts(view, agreed), tuple(alarms))
 
 
-def name(view: View) -> str:
-    """Returns the consortium's name."""
-    return consortium.current(view).name
-
-
 def last_active_us(view: View) -> int:
     """Returns the time of the newest block, skipping empty ones if the reader may know of them."""
     block = schema.blocks.c

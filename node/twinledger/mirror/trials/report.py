@@ -14,7 +14,7 @@ from twinledger.mirror.episodes.pieces import END_US, Episode, State
 from twinledger.mirror.episodes.sources import PRUNED
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.answers import Trial, TrialEpisode, TrialOutcome, UncheckedStretch
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.proofs.wording.phrases import moment, plural
 from twinledger.twins.rules import old_data
 from twinledger.twins.rules.definitions import ActionKind, RuleKind, Second

@@ -177,7 +177,6 @@ class TimeChart:
         span_us: tuple[int, int] | None = None,
         marks_us: Iterable[int] = (),
         level: float | None = None,
-        stepped: bool = False,
     ) -> None:
         """Draws times and numbers, where None is a gap.
 
@@ -186,7 +185,6 @@ class TimeChart:
             span_us: The ends of the axis; by default those of the points.
             marks_us: Times to draw as vertical lines: a slider's, or those of firings.
             level: A number to draw as a dashed horizontal line.
-            stepped: Whether a value holds until the next one, as a property's does.
         """
         data = _data(points)
         ends = [each // 1000 if _in_calendar(each) else None for each in span_us or ()]
@@ -195,9 +193,7 @@ class TimeChart:
             marks.append({"yAxis": level, "lineStyle": {"type": "dashed"}})
         options = self._chart.options
         options["xAxis"].update(zip(("min", "max"), ends or (None, None), strict=True))
-        options["series"][0].update(
-            data=data, step="end" if stepped else False, showSymbol=len(data) <= _DOTS_MAX
-        )
+        options["series"][0].update(data=data, showSymbol=len(data) <= _DOTS_MAX)
         options["series"][0]["markLine"]["data"] = marks
 
     def clear_drawing(self) -> None:
@@ -213,7 +209,7 @@ class TimeChart:
         marks_us: Iterable[int] = (),
     ) -> None:
         """Draws reported values. The other arguments are those of `show`."""
-        self.show((), span_us=span_us, marks_us=marks_us, stepped=drawing.stepped)
+        self.show((), span_us=span_us, marks_us=marks_us)
         options, ranks = self._chart.options, {code: n for n, code in enumerate(drawing.names)}
 
         def height(number: float) -> float:
@@ -238,6 +234,7 @@ class TimeChart:
                 data.extend([last[0], None] for last in data[-1:])
         edge = {"stack": "band", "stackStrategy": "all", "showSymbol": False}
         line = options["series"][0] | edge | {"lineStyle": {"width": 1.25}}
+        line["step"] = "end" if drawing.stepped else False
         band = {"data": widths if drawing.is_band else [], "areaStyle": {"opacity": 0.3}}
         single = [e for run in drawing.runs for e in run if len(run) == 1 or not drawing.is_band]
         size = 6 if len(single) <= 2 * _DOTS_MAX else 3
@@ -254,13 +251,17 @@ class TimeChart:
             times_us += [each.time_us for each in drawing.replaced]
             self._annotate(drawing, height, span_us or (min(times_us), max(times_us)))
         options["tooltip"][":formatter"] = _TOOLTIP
+        self._name_codes([*drawing.names.values()])
+
+    def _name_codes(self, names: list[str]) -> None:
+        """Labels the axis with the names of codes; without any, with numbers."""
+        axis = self._chart.options["yAxis"]
         named = f"(rank) => getElement({self._chart.id}).options.yAxis.data[rank] ?? ''"
-        options["yAxis"]["axisLabel"][":formatter"] = named if ranks else _NUMBER
-        if ranks:
-            names = [*drawing.names.values()]
-            options["yAxis"].update(data=names, interval=1, min=0, max=max(1, len(names) - 1))
+        axis["axisLabel"][":formatter"] = named if names else _NUMBER
+        if names:
+            axis.update(data=names, interval=1, min=0, max=max(1, len(names) - 1))
             if max(map(len, names)) > _NAME_LINE_MAX:  # the width is taken whether needed or not
-                options["yAxis"]["axisLabel"].update(width=_NAME_WIDTH_PX, overflow="break")
+                axis["axisLabel"].update(width=_NAME_WIDTH_PX, overflow="break")
 
     def _annotate(
         self, drawing: Drawing, height: Callable[[float], float], span_us: tuple[int, int]

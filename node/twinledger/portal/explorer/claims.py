@@ -25,7 +25,7 @@ from twinledger.portal.explorer import words
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
 from twinledger.proofs.wording import units
-from twinledger.proofs.wording.operations import content_phrase
+from twinledger.proofs.wording.catalogue import say
 from twinledger.proofs.wording.phrases import listing, noun
 from twinledger.twins.commands import Command
 
@@ -111,7 +111,7 @@ def of_value(visit: Visit, twin_id: str, value: Value, model: Vocabulary = PLAIN
 def of_content(visit: Visit, detail: ContentDetail) -> Claim:
     """Returns the claim that an author committed to a version of a private value or file."""
     record = detail.record
-    stressed = content_phrase(record.twin_id, record.path)
+    stressed = say("content", record.twin_id, record.path)
     when = words.moment(record.origin.effective_time_us)
     subject = f"{words.authors(record.origin.authors)} stored {stressed} for {when}."
     checked = "The content itself. The mirror has checked it against the proof's commitment."

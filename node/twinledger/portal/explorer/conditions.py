@@ -3,19 +3,21 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from twinledger.mirror.alarms import conditions, silences
+from twinledger.mirror.alarms import conditions
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.conditions import Calm, TwinCondition
 from twinledger.mirror.alarms.marks import Mark
 from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind
 from twinledger.mirror.episodes.conditions import is_sampled
+from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
-from twinledger.portal.explorer.acting.wording import capital, without_versions
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.proofs.wording.phrases import capital
 from twinledger.twins.rules.expressions import Node
+from twinledger.twins.rules.records import split_version_name
 
 _CALM: Final = {
     Calm.RETIRED: ("Retired", "It takes no more changes."),
@@ -70,7 +72,7 @@ def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, Described]:
     result = {}
     for twin_id, it in conditions.of_twins(view, twin_ids).items():
         model = vocabulary.of_model(view, it.model)
-        alarms = [each.latest or each.newest for each in it.alarms]
+        alarms = [each.current for each in it.alarms]
         triggers = {x.rule: trigger(view, x, model) for x in (*alarms, it.closed) if x and x.rule}
         result[twin_id] = Described(it, model, triggers)
     return result
@@ -80,12 +82,10 @@ def trigger(view: View, alarm: RaisedAlarm, model: Vocabulary) -> Trigger:
     """Returns what an alarm's rule looks for."""
     if not alarm.rule or alarm.explanation:
         return Trigger()
-    rule = silences.condition_named(view, alarm.rule)
+    rule = condition_of(view, *split_version_name(alarm.rule))
     is_one_value = len(rule.paths) == 1 or sum(map(is_sampled, rule.paths)) == 1
     if alarm.episode and alarm.episode.unit != model.unit(rule.peak_path):
-        return Trigger(
-            "", is_one_value, rule.duration_us
-        )  # its limit is in the unit of an earlier model
+        return Trigger("", is_one_value, rule.duration_us)  # its limit has an earlier model's unit
     parts = [f"no {model.name(each)}" for each in rule.silent]
     if not parts or rule.node.name != "literal":
         parts.append(_clause(rule.node, model, "&&" if parts else ""))
@@ -142,7 +142,7 @@ def cause(alarm: RaisedAlarm, trigger: Trigger) -> str:
     """Returns what happened, when, and how it stands."""
     why, is_one_value, _ = trigger
     if alarm.explanation:
-        return f"{without_versions(alarm.explanation)} Since {words.moment(alarm.time_us)}."
+        return f"{words.without_versions(alarm.explanation)} Since {words.moment(alarm.time_us)}."
     text = why or words.relationship(alarm.name)
     if spell := alarm.episode:
         in_total = " in total" * (spell.is_sum or alarm.kind is Kind.TOTAL)
@@ -175,7 +175,7 @@ def status(alarm: RaisedAlarm, without: str = "") -> str:
 
 
 def _alarm_cause(it: Described, group: AlarmGroup) -> str:
-    alarm = group.latest or group.newest
+    alarm = group.current
     text = cause(alarm, it.triggers.get(alarm.rule or "", Trigger()))
     return text if group.count == 1 else f"{text} {group.count:,} such alarms are open."
 
@@ -184,7 +184,7 @@ def causes(it: Described, *, of_alarms: bool = True) -> Iterator[str]:
     """Yields a sentence for each thing that needs attention, and one for a stale series."""
     condition = it.condition
     yield from (_alarm_cause(it, each) for each in condition.alarms if of_alarms)
-    raising = {(each.latest or each.newest).rule for each in condition.alarms}
+    raising = {each.current.rule for each in condition.alarms}
     if closed := condition.closed:
         yield f"{cause(closed, it.triggers[closed.rule or ''])} That alarm was closed."
     for mark in (each for each in condition.marks if each.rule not in raising):
@@ -212,7 +212,7 @@ def next_step(it: Described) -> str:
     """Returns what somebody should do about a troubled twin; nothing for any other."""
     condition = it.condition
     member = condition.leg.member if condition.leg else condition.owner
-    alarms = [each.latest or each.newest for each in condition.alarms]
+    alarms = [each.current for each in condition.alarms]
     if any(each and each.holds for each in (*alarms, condition.closed)):
         return f"have {member} check it now."
     if condition.report:
@@ -234,7 +234,7 @@ def mark(it: Described) -> Tag:
 
 def _earlier_holders(condition: TwinCondition) -> Iterator[str]:
     """Yields who had it during its newest alarm, unless that is who has it now."""
-    for alarm in (each.latest or each.newest for each in condition.alarms[:1]):
+    for alarm in (each.current for each in condition.alarms[:1]):
         if any(not condition.leg or x.member != condition.leg.member for x in alarm.custodians):
             yield capital(alarm_sentences.custody(alarm))
 

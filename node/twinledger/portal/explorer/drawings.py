@@ -34,7 +34,7 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
         return [Extent(r.time_us, r.number, r.number, sentence(chart, r, model)) for r in readings]
 
     drawn = extents(plot.points) or [_of_bucket(chart, each, model) for each in chart.buckets]
-    runs, longest_us = list[list[Extent]](), gap_us(plot)
+    runs, longest_us = list[list[Extent]](), _gap_us(plot)
     for each in drawn:
         if not runs or (longest_us and each.time_us - runs[-1][-1].time_us > longest_us):
             runs.append([])
@@ -128,10 +128,10 @@ def _old_words(chart: Chart, replaced: Replaced, old: float, model: Vocabulary) 
     was, change = _value(chart, old, model), replaced.change
     verb = "withdrawn" if change.withdrawn else "corrected"
     when = words.moment(change.origin.block_time_us)
-    return f"was {was}", f"{was} for {_moment(change.time_us)} was {verb} {when}"
+    return f"was {was}", f"{was} for {words.reading_time(change.time_us)} was {verb} {when}"
 
 
-def gap_us(plot: Plot) -> float | None:
+def _gap_us(plot: Plot) -> float | None:
     """Returns the length from which a pause in a series is a gap.
 
     A band has more readings than steps, so its usual interval is at most one step.
@@ -146,7 +146,7 @@ def gap_us(plot: Plot) -> float | None:
 
 def longest_gap(plot: Plot) -> tuple[int, int] | None:
     """Returns the times between which a series has its longest gap; None if it has none."""
-    buckets, least_us = plot.chart.buckets, gap_us(plot)
+    buckets, least_us = plot.chart.buckets, _gap_us(plot)
     pauses = [*pairwise(each.time_us for each in plot.points)] or [
         (earlier.to_us, later.from_us) for earlier, later in pairwise(buckets)
     ]
@@ -156,7 +156,7 @@ def longest_gap(plot: Plot) -> tuple[int, int] | None:
 
 def sentence(chart: Chart, reading: Reading, model: Vocabulary) -> str:
     """Returns a reading with its time and, if it is marked, when and how it was recorded."""
-    text = f"{_value(chart, reading.number, model)} for {_moment(reading.time_us)}"
+    text = f"{_value(chart, reading.number, model)} for {words.reading_time(reading.time_us)}"
     if reading.late or reading.irregular:
         text += f", recorded {words.moment(reading.recorded_us)}"
     if reading.repeated:
@@ -206,11 +206,7 @@ def _value(chart: Chart, number: float, model: Vocabulary) -> str:
     return name or words.exact(number, chart.unit)
 
 
-def _moment(time_us: int) -> str:
-    return words.moment(time_us, seconds=bool(time_us // SECOND_US % 60))
-
-
 def _of_bucket(chart: Chart, bucket: Bucket, model: Vocabulary) -> Extent:
     ends = " to ".join(_value(chart, each, model) for each in sorted({bucket.min, bucket.max}))
-    tip = f"{ends} in {plural(bucket.count, 'reading')} from {_moment(bucket.from_us)}"
+    tip = f"{ends} in {plural(bucket.count, 'reading')} from {words.reading_time(bucket.from_us)}"
     return Extent(bucket.from_us, bucket.min, bucket.max, tip)

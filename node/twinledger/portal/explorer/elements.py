@@ -90,6 +90,12 @@ def link(words: str, href: str, classes: str = "", **attributes: Any) -> Tag:
     return Tag("a", classes, words, href=href, **attributes)
 
 
+def last_link(words: str, href: str) -> None:
+    """Adds the link with which a card's list ends."""
+    with line(classes="entry note"):
+        link(words, href)
+
+
 def twin_link(twin_id: str, at: str = "", *, retired: bool = False) -> Tag:
     """Adds a twin's id as a link to its page, at the time of a slider if one is given."""
     name = link(twin_id, address(f"/twins/{twin_id}", {"at": at}), "name")
@@ -97,6 +103,13 @@ def twin_link(twin_id: str, at: str = "", *, retired: bool = False) -> Tag:
         text(" ")
         retired_mark()
     return name
+
+
+def twin_links(twin_ids: Iterable[str]) -> None:
+    """Adds the links of several twins, between commas."""
+    for position, each in enumerate(twin_ids):
+        text(", " if position else "")
+        twin_link(each)
 
 
 def retired_mark() -> Tag:
@@ -122,11 +135,11 @@ def rule_address(version_id: str, **parameters: str) -> str:
     return address(f"/rules/{name}", {"version": version, **parameters})
 
 
-def rule_link(version_id: str, classes: str = "", twin: str = "") -> Tag:
-    """Adds `acme/service` as a link to one version, with one twin's firings if one is given."""
+def rule_link(version_id: str, classes: str = "") -> Tag:
+    """Adds `acme/service` as a link to one version."""
     name, _, version = version_id.partition("@")
     title = f"Version {version}" if version else None
-    return link(name, rule_address(version_id, twin=twin), classes, title=title)
+    return link(name, rule_address(version_id), classes, title=title)
 
 
 def authors(before: str, identities: Sequence[str], after: str = "", classes: str = "") -> Tag:
@@ -169,6 +182,13 @@ def card(title: str = "", aside: str = "", classes: str = "") -> Iterator[Tag]:
                 if aside:
                     note(aside)
         yield section
+
+
+def bullets(texts: Iterable[str], classes: str = "") -> None:
+    """Adds a list."""
+    with Tag("ul", classes):
+        for each in texts:
+            Tag("li", text=each)
 
 
 def details(summary: str, classes: str = "", **attributes: Any) -> Tag:
@@ -232,6 +252,12 @@ def table(
         return cells[-1]
 
     yield cell
+
+
+def rest(count: int, classes: str = "note") -> None:
+    """Adds `and 3 more` below a list, if it leaves some out."""
+    if count > 0:
+        line(f"and {count:,} more", classes)
 
 
 def empty(headline: str, advice: str = "") -> None:

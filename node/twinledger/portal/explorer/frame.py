@@ -34,13 +34,6 @@ _LAG_MAX: Final = 20
 _logger = logging.getLogger("twinledger.mirror.explorer.frame")
 
 
-class Section(NamedTuple):
-    """A list among the pages."""
-
-    title: str
-    path: str
-
-
 class Entry(NamedTuple):
     """An entry of the navigation. `icon` is a name in the font Material Icons.
 
@@ -68,6 +61,7 @@ NAVIGATION: Final = (
     Entry("Rules", "bolt", {"/rules": "Rules"}),
     Entry("Audit", "fact_check", {"/blocks": "Blocks", "/members": "Members"}),
 )
+_PATHS: Final = {title: path for each in NAVIGATION for path, title in each.sections.items()}
 
 
 class Page(NamedTuple):
@@ -85,26 +79,19 @@ class Heading(NamedTuple):
     actions: Tag
 
 
-def heading(title: str, subtitle: str = "", *, above: Section | None = None) -> Heading:
-    """Adds the page's heading and names the browser's tab. `above` is the list that it is in."""
+def heading(title: str, subtitle: str = "", *, above: str = "") -> Heading:
+    """Adds the page's heading and names the browser's tab. `above` is the title of its list."""
     ui.page_title(f"{with_own_names(title)} · twinledger")
     with Tag("header", "heading"):
         with elements.line():
             if above:
                 with elements.line(classes="quiet"):
-                    elements.link(above.title, above.path)
+                    elements.link(above, _PATHS[above])
             with elements.line(classes="beside") as badges:
                 Tag("h1", text=title)
             if subtitle:
                 elements.line(subtitle, "quiet")
         return Heading(badges, elements.line(classes="beside actions"))
-
-
-def section(title: str) -> Section:
-    """Returns the section with a title."""
-    title = "Votes" if title == "Proposals" else title
-    every = (each for entry in NAVIGATION for each in entry.sections.items())
-    return next(Section(title, path) for path, name in every if name == title)
 
 
 def _tabs(path: str) -> None:
@@ -207,12 +194,12 @@ def _principal(visit: Visit, login: str | None) -> None:
 async def _fill(page: Page, visit: Visit, main: Tag) -> None:
     with main:
         _tabs(page.path)
-        draw_warning = _warning_if_held_up(visit)
+        draw_warning = await _warning_if_held_up(visit)
         loading = elements.loading(page.section.lower() or "the page").classes("first")
         try:
             with elements.line(classes="stack content") as content:
                 await visit.read_role()
-                draw_warning()
+                await draw_warning()
                 await page.show(visit)
         except LedgerError as error:
             ui.context.client.status_code = status_of(error)
@@ -228,11 +215,11 @@ async def _fill(page: Page, visit: Visit, main: Tag) -> None:
                 loading.delete()
 
 
-def _warning_if_held_up(visit: Visit) -> Callable[[], None]:
+async def _warning_if_held_up(visit: Visit) -> Callable[[], Awaitable[None]]:
     """Adds the warning that the mirror is held up or behind, and returns what draws it anew."""
     box = elements.line(classes="region")
 
-    def draw() -> None:
+    async def draw() -> None:
         progress = visit.mirror.follower.progress
         with box.clear():
             if progress.error is None:
@@ -248,11 +235,8 @@ def _warning_if_held_up(visit: Visit) -> Callable[[], None]:
             details = f"{reason.message} {advice if silent else reason.next_step}"
             elements.alarm(headline, details if visit.is_staff else "Tell whoever runs it.")
 
-    async def redraw() -> None:
-        draw()
-
-    draw()
-    visit.follow(redraw)
+    await draw()
+    visit.follow(draw)
     return draw
 
 

@@ -24,11 +24,6 @@ def button(visit: Visit, claim: Claim, label: str = "", classes: str = "button")
     return elements.button(label, action, classes if label else "button shield", **names)
 
 
-def value(visit: Visit, claim: Claim, text: str) -> None:
-    """Adds a value that is itself the button."""
-    button(visit, claim, "Verify", "provable value").write(text)
-
-
 async def _open(visit: Visit, claim: Claim) -> None:
     window = Dialog(visit.overlay, "Verification")
     box = window.body
@@ -108,9 +103,7 @@ def _proven(visit: Visit, claim: Claim, checked: Checked) -> None:
     with elements.details("What is not proven, and who signed"):
         if is_enough:
             Tag("p", "note exact", main)
-        with Tag("ul", "note"):
-            for limit in proven.not_proven:
-                Tag("li", text=limit)
+        elements.bullets(proven.not_proven, "note")
         for member, signature in proven.signatures:
             elements.note(f"{member}: {signature}")
         elements.note(proven.quorum_sentence)

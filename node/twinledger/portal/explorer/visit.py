@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cache, partial
-from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
 
 from fastapi import Request
 from nicegui import ui
@@ -162,6 +162,13 @@ class Visit:
         """Calls a function from now on whenever the mirror has new blocks or another state."""
         self._live.append(reload)
 
+    async def show(self, *regions: "Region[Any]", is_live: bool = True) -> None:
+        """Loads and draws regions in turn. Live ones follow the mirror from then on."""
+        for region in regions:
+            await region.reload()
+            if is_live:
+                self.follow(region.keep_up)
+
     async def reload_after_loss(self, series: Iterable[tuple[str, str]]) -> None:
         """Has the page loaded anew once the principal loses private samples of some twins' keys.
 
@@ -242,7 +249,7 @@ class Region(Generic[Answer]):
     """A part of a page that loads something and draws it, again when it is told to.
 
     It says what it is loading, keeps the old content until the new is there, and shows an error
-    in its place. Create it where it belongs, then await `reload`.
+    in its place. Create it where it belongs, then await `reload` or `Visit.show`.
     """
 
     def __init__(

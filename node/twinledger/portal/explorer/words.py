@@ -29,6 +29,7 @@ _DIGITS: Final = range(3, 8)
 _NAMED_MAX: Final = 3
 _PROPERTIES_MAX: Final = 8
 _PROPERTY_CHARACTERS_MAX: Final = 120
+_RULE_VERSION: Final = re.compile(r"(?<![\w/.-])([a-z][\w.-]*/[\w.-]+)@[0-9]+\b(?![.-]?\w)")
 
 
 def now_us() -> int:
@@ -142,6 +143,11 @@ def kind(model_id: str, owner: str) -> str:
     return f"{model(model_id or 'Twin')} · Owner: {owner}"
 
 
+def without_versions(sentence: str) -> str:
+    """Returns a sentence with `maker/cold` for `maker/cold@1`. It is not for values."""
+    return _RULE_VERSION.sub(r"\1", sentence)
+
+
 def authors(identities: Sequence[str]) -> str:
     """Returns `gateway-29 (utility)` or `rule acme/service@2`; of many authors the first few."""
     named = [_author(each) for each in identities[:_NAMED_MAX]]
@@ -194,6 +200,11 @@ def moment(time_us: int, beside_us: int | None = None, *, seconds: bool = False)
         return "a time beyond the calendar"
     zone = viewer_zone.abbreviation(date)
     return f"{day(time_us, beside_us)} {clock(time_us, seconds=seconds)} {zone}"
+
+
+def reading_time(time_us: int) -> str:
+    """Returns a `moment`, with its seconds unless they are zero."""
+    return moment(time_us, seconds=bool(time_us // SECOND_US % 60))
 
 
 def period(from_us: int, to_us: int) -> str:

@@ -6,7 +6,7 @@ claim's statement says so.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
@@ -73,10 +73,7 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
 def checked_values(claim: StateClaim, head: Checkpoint) -> BlockHeader:
     """Checks each value of a claim by itself, and returns the header of their block."""
     header = check_included(head, claim.block)
-    with errors_as(Code.PROOF_STATE):
-        check_ascending([each.key for each in claim.values])
-        for each in claim.values:
-            check_value(header, each)
+    check_values(header, claim.values)
     return header
 
 
@@ -147,6 +144,14 @@ def check_readable(claim: Claim) -> None:
                     raise LedgerError(Code.PROOF_STATE, "the record of a model")
         for raw in effects:
             effects_module.EffectRecord.decode(raw).operation()
+
+
+def check_values(header: BlockHeader, disclosed: Sequence[ValueProof]) -> None:
+    """Checks state values, which must be in order, or raises PROOF_STATE."""
+    with errors_as(Code.PROOF_STATE):
+        check_ascending([each.key for each in disclosed])
+        for each in disclosed:
+            check_value(header, each)
 
 
 def check_value(header: BlockHeader, disclosed: ValueProof) -> None:

@@ -16,7 +16,10 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.proofs.checking.reads import check_ascending, check_value, checked_part
+from twinledger.proofs.checking.reads import (
+    check_values,
+    checked_part,
+)
 from twinledger.proofs.checking.result import CheckedClaim, checked_claim
 from twinledger.proofs.checking.totals import ProvenTotals
 from twinledger.proofs.checking.trust import check_included, errors_as
@@ -53,10 +56,7 @@ class Records:
         """Raises PROOF_INCLUSION, PROOF_STATE or PROOF_PROPERTY."""
         block = state.block
         self.header = check_included(head, block) if head else BlockHeader.decode(block.header)
-        with errors_as(Code.PROOF_STATE):
-            check_ascending([each.key for each in state.values])
-            for each in state.values:
-                check_value(self.header, each)
+        check_values(self.header, state.values)
         checked_part(self.header, state.twin)
         self.twin_id = names.twin_id(state.twin.id)
         self.values = {each.key: each.value for each in state.values}

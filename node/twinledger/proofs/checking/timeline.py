@@ -19,8 +19,7 @@ from twinledger.ledger.json_form import value_from_json, value_to_json
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import EventKind
 from twinledger.proofs.checking.ordering import compare_dates
-from twinledger.proofs.wording.catalogue import say, sentences
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe, say, sentences
 from twinledger.proofs.wording.shapes import of_entry
 from twinledger.twins.effects import Applied
 from twinledger.v1 import operation_pb2, telemetry_pb2

@@ -13,7 +13,11 @@ from twinledger.ledger.heads.checkpoint import Checkpoint
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, Receipt
 from twinledger.proofs.checking.case import STATES_MAX, check_receipts, disclosed_operations
-from twinledger.proofs.checking.reads import check_ascending, check_value, checked_part
+from twinledger.proofs.checking.reads import (
+    check_ascending,
+    check_values,
+    checked_part,
+)
 from twinledger.proofs.checking.trust import check_included, errors_as
 from twinledger.proofs.claims import BlockState, ExcursionClaim
 from twinledger.proofs.series.excerpts import require
@@ -91,10 +95,7 @@ class Records:
 def _state(state: BlockState, head: Checkpoint) -> State:
     header, (part,) = check_included(head, state.block), state.twins
     checked_part(header, part)
-    with errors_as(Code.PROOF_STATE):
-        check_ascending([each.key for each in state.values])
-        for each in state.values:
-            check_value(header, each)
+    check_values(header, state.values)
     leaves = {each.leaf.key.decode(): decode(each.leaf.record) for each in part.leaves}
     values = {each.key: each.value for each in state.values}
     return State(header, TwinRecord.decode(TwinId(part.id), part.record), leaves, values)

@@ -6,6 +6,6 @@ transaction, so they enter a sentence only through ``phrases``.
 The sentences are in the folder ``sentences``, which the TypeScript verifier uses too: see
 docs/architecture/sentences.md. Then read ``templates`` (which parses them), ``catalogue`` (which
 fills them in), ``functions`` and ``phrases`` (what they can call), and ``shapes`` (their data).
-``summaries``, ``entries`` and ``overviews`` choose what is said of a claim. ``operations``,
-``proposals``, ``clauses`` and ``units`` also serve the rest of the program.
+``summaries``, ``entries`` and ``overviews`` choose what is said of a claim. ``proposals``,
+``clauses``, ``units`` and ``catalogue.describe`` also serve the rest of the program.
 """

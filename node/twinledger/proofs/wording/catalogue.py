@@ -10,6 +10,7 @@ from typing import Any, Final, TypeAlias
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.proofs.wording import functions
 from twinledger.proofs.wording.templates import Tree, parse, read_sources
+from twinledger.v1.governance_pb2 import Propose
 from twinledger.v1.operation_pb2 import Operation
 
 Scope: TypeAlias = dict[str, Any]
@@ -41,8 +42,11 @@ def complete(name: str, choices: Iterable[Any]) -> None:
     invariant(not missing, f"the template {name} has no words for {', '.join(missing)}")
 
 
-def operation_words(operation: Operation | None, done: bool) -> str:
-    """Returns the words for an operation, which may be hostile. A template calls it `describe`."""
+def describe(operation: Operation | None, done: bool) -> str:
+    """Returns the words that follow an operation's authors, such as `set pump-7's flow to 13.0`.
+
+    The operation may be hostile. Unless it is `done`, verbs are infinitives, to follow `asked to`.
+    """
     operation = operation or Operation()
     try:
         _check_known(operation)
@@ -98,7 +102,7 @@ def _until(is_true: bool, scope: Scope, operands: Iterable[Tree]) -> Any:
 FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     **functions.FUNCTIONS,
     "variants": variants,
-    "describe": operation_words,
+    "describe": describe,
 }
 _KINDS: Final[dict[str, Callable[..., Any]]] = {
     "name": dict.__getitem__,
@@ -115,3 +119,6 @@ _KINDS: Final[dict[str, Callable[..., Any]]] = {
         scope, f"{name}[{_evaluate(key, scope)}]", *trees
     ),
 }
+
+complete("operation", Operation.DESCRIPTOR.oneofs_by_name["kind"].fields)
+complete("proposal", Propose.DESCRIPTOR.oneofs_by_name["change"].fields)

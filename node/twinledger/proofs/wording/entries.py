@@ -1,28 +1,14 @@
-"""Chooses the entries of a case's timeline that its summary has, and words a time between two."""
+"""Chooses the entries of a case's timeline that its summary has."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.proofs.wording.phrases import listing, plural
-
 _ENTRIES_MAX: Final = 5
 _ALARM_NAMES_MAX: Final = 3
-_TWO_YEARS_DAYS: Final = 731
 
 Facts = dict[str, Any]
-
-
-def duration(span_us: int) -> str:
-    """Returns `10 hours and 15 minutes`, rounded down to two units."""
-    hours, minutes = divmod(span_us // MINUTE_US, 60)
-    days, hours = divmod(hours, 24)
-    if days >= _TWO_YEARS_DAYS:
-        return f"over {plural(days * 2 // _TWO_YEARS_DAYS, 'year')}"
-    parts = [(days, "day"), (hours, "hour"), (0 if days else minutes, "minute")]
-    return listing(plural(*each) for each in parts if each[0]) or "less than a minute"
 
 
 def weighty(timeline: Sequence[Facts]) -> dict[str, list[Facts]]:

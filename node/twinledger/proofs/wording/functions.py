@@ -20,7 +20,7 @@ from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.receipt import RULE_KINDS, Event
 from twinledger.ledger.untrusted import exact_ascii, legible_quote, quoted
 from twinledger.ledger.wire import is_repeated
-from twinledger.proofs.wording import entries, phrases
+from twinledger.proofs.wording import phrases
 
 if TYPE_CHECKING:
     from twinledger.consortium.files import join_file as join_files
@@ -174,7 +174,7 @@ FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     "before": lambda whole, separator: whole.partition(separator)[0],
     "after": lambda whole, separator: whole.partition(separator)[2],
     "upper": str.upper,
-    "capital": lambda words: words[:1].upper() + words[1:],
+    "capital": phrases.capital,
     "integer": int,
     "is_rule_version": is_rule_version,
     # Lists and tables.
@@ -220,7 +220,7 @@ FUNCTIONS: Final[dict[str, Callable[..., Any]]] = {
     "moment": phrases.moment,
     "clock": lambda time_us: phrases.moment(time_us)[-12:-7],
     "time_text": phrases.time_text,
-    "duration": entries.duration,
+    "duration": phrases.duration,
     "minutes": lambda span_us: clauses.minutes(span_us),  # noqa: PLW0108
     "path_text": lambda path: clauses.path_text(path),  # noqa: PLW0108
     "condition": lambda clause: clauses.condition(clause),  # noqa: PLW0108

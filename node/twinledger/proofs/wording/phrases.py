@@ -13,6 +13,7 @@ from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.escapes import relationship_name, with_own_names
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import legible_quote
 
@@ -20,6 +21,7 @@ _REASON_MAX: Final = 1_000
 TEXT_CHARACTERS_MAX: Final = 80
 """Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence."""
 _ITEMS_MAX: Final = 8
+_TWO_YEARS_DAYS: Final = 731
 _NAME: Final = re.compile(r"[A-Za-z0-9._:/-]{1,1100}")
 _BOTH: Final = re.compile(r'("[^"]*") \[([A-Za-z0-9._:/-]+)\]')
 # Not strftime, whose names depend on the locale.
@@ -75,6 +77,11 @@ def some(phrases: Sequence[str], most: int = 5) -> str:
     """Returns the first phrases as `a, b and 7 more`."""
     rest = len(phrases) - most
     return listing([*phrases[:most], f"{rest:,} more"] if rest > 0 else phrases)
+
+
+def capital(sentence: str) -> str:
+    """Returns a sentence that begins with a capital."""
+    return sentence[:1].upper() + sentence[1:]
 
 
 def noun(count: int, one: str, many: str = "") -> str:
@@ -150,6 +157,16 @@ def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> st
         entries = (f"{legible_quote(key)}: {value(each)}" for key, each in content.items())
         return "{" + ", ".join(entries) + "}"
     return "[" + ", ".join(map(value, items)) + "]"
+
+
+def duration(span_us: int) -> str:
+    """Returns `10 hours and 15 minutes`, rounded down to two units."""
+    hours, minutes = divmod(span_us // MINUTE_US, 60)
+    days, hours = divmod(hours, 24)
+    if days >= _TWO_YEARS_DAYS:
+        return f"over {plural(days * 2 // _TWO_YEARS_DAYS, 'year')}"
+    parts = [(days, "day"), (hours, "hour"), (0 if days else minutes, "minute")]
+    return listing(plural(*each) for each in parts if each[0]) or "less than a minute"
 
 
 def time_text(time_us: int) -> str:

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 from twinledger.client import operations
 from twinledger.portal.explorer.acting.rule_terms import gist
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 
 
 def test_a_rule_writes_despite_a_denial_only_while_it_applies():

@@ -31,7 +31,7 @@ from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.roles import Role
 from twinledger.node.services.rendering import twin_message
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.content.records import (
     HOLDERS_MAX,

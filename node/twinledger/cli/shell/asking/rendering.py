@@ -16,7 +16,7 @@ from twinledger.client.internal.writing import RECOUNT_NEEDED, from_message
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.catalogue import describe
 from twinledger.proofs.wording.phrases import is_shortened, listing, name, plural, without_escapes
 from twinledger.twins.rules.printing import print_rule
 from twinledger.v1.telemetry_pb2 import Record, RecountSamples

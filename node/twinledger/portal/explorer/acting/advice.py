@@ -10,7 +10,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
-from twinledger.portal.explorer.acting import wording
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web.principals import signing_of
 
@@ -101,7 +100,7 @@ def in_browser(text: str) -> str:
     usable, *later = _CLAUSE_END.split(_OPTIONS.sub("", text))
     for clause in later:
         usable = re.sub(";$", ".", usable) if _COMMAND.search(clause) else f"{usable} {clause}"
-    return wording.without_versions(usable)
+    return words.without_versions(usable)
 
 
 def decides(finding: Finding) -> bool:

@@ -13,14 +13,12 @@ from twinledger.mirror.alarms.answers import RaisedAlarm
 from twinledger.mirror.reading import contents, history
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
-from twinledger.portal.explorer.acting import advice, forms
+from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.acting.confirmation import confirm
 from twinledger.portal.explorer.acting.uploads import FileField, Upload
-from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements, twins
-from twinledger.portal.signing.signer import Result
 from twinledger.portal.web.headers import PICTURES
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.content.records import Content
@@ -39,15 +37,8 @@ def button(visit: Visit, alarm: RaisedAlarm) -> Tag:
 
 async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:
     """Opens the form that closes an alarm and the earlier ones of its name, but no later one."""
-    title = f"Close {alarm.name} of {alarm.twin_id}"
-    dialog = Dialog(visit.overlay, title)
-    with dialog.body:
-        dialog.heading(title)
-        try:
-            own, (owner, later) = member_of(visit.identity), await visit.ask(_owner_if_open, alarm)
-        except LedgerError as error:
-            advice.problem(error)
-            return
+    with forms.dialog(visit, f"Close {alarm.name} of {alarm.twin_id}") as dialog:
+        own, (owner, later) = member_of(visit.identity), await visit.ask(_owner_if_open, alarm)
 
         async def submit(fields: forms.Fields) -> None:
             await visit.ask(_owner_if_open, alarm)
@@ -89,10 +80,6 @@ def _owner_if_open(view: View, alarm: RaisedAlarm) -> tuple[str, int]:
 async def _confirm(
     visit: Visit, alarm: RaisedAlarm, note: str, field: FileField, readers: list[str]
 ) -> None:
-    async def finish(_result: Result) -> None:
-        field.release()
-        visit.overlay.clear()
-        await visit.refresh()
 
     closing = alarm.twin_id, alarm.name, alarm.version, note
     seen_at = None if alarm.seen_at_us is None else Timestamp(alarm.seen_at_us)
@@ -111,7 +98,7 @@ async def _confirm(
         )
         details = partial(preview, photo)
     title = f"Close the alarm {alarm.name} of {alarm.twin_id}?"
-    await confirm(visit, title, action, verb="Close the alarm", then=finish, details=details)
+    await confirm(visit, title, action, verb="Close the alarm", then=field.finish, details=details)
 
 
 def preview(photo: Upload) -> None:

@@ -321,11 +321,11 @@ def _consequences(receipt: TransactionReceipt) -> None:
             elements.alarm("The approved changes could not be made.", reason)
     # If such a rule does more than raise alarms, the result has a warning of its own.
     unsure = [each for each in receipt.firings if each.detail.endswith(UNKNOWN_DURATION)]
-    for rule in dict.fromkeys(wording.without_versions(each.rule) for each in unsure):
+    for rule in dict.fromkeys(words.without_versions(each.rule) for each in unsure):
         elements.note(f"The rule {rule} took no action. {wording.JUDGED}")
     failed = dict.fromkeys(it.rule for it in receipt.firings if it.failed and it not in unsure)
     elements.warnings(
-        f"The rule {wording.without_versions(each)} failed afterwards." for each in failed
+        f"The rule {words.without_versions(each)} failed afterwards." for each in failed
     )
 
 

@@ -1,7 +1,8 @@
-"""Forms whose fields reach the mirror in one event, when they are submitted."""
+"""Forms whose fields reach the mirror in one event, when they are submitted, and their dialog."""
 
 import json
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, Final, TypeAlias
 
 from nicegui.events import GenericEventArguments
@@ -9,7 +10,9 @@ from nicegui.events import GenericEventArguments
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import advice
+from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.visit import Visit
 
 FIELDS_MAX: Final = 500
 CHARACTERS_MAX: Final = 100_000
@@ -24,6 +27,22 @@ _SUBMIT: Final = f"""(event) => {{
     const text = JSON.stringify(Object.fromEntries(pairs.filter(([, x]) => typeof x === "string")));
     emit(text.slice(0, {CHARACTERS_MAX + 1}));
 }}"""
+
+
+@contextmanager
+def dialog(visit: Visit, title: str) -> Iterator[Dialog]:
+    """Opens a dialog, which no reload of the page touches. An error replaces its content."""
+    opened = Dialog(visit.overlay, title)
+    opened.body.set(aria_live=None)
+    opened.ignore_outside_clicks()
+    with opened.body:
+        opened.heading(title)
+        try:
+            yield opened
+        except LedgerError as error:
+            with opened.body.clear():
+                opened.heading(title)
+                advice.problem(error)
 
 
 def form(on_submit: Callable[[Fields], Awaitable[object]], classes: str = "stack") -> Tag:
@@ -82,6 +101,13 @@ def select(label: str, name: str, options: Mapping[str, str], chosen: str = "") 
             for key, words in options.items():
                 Tag("option", text=words, value=key, defaultSelected=key == chosen)
     return element
+
+
+def tick(label: str, name: str, *, is_ticked: bool) -> None:
+    """Adds a labelled box to tick."""
+    with Tag("label", "tick"):
+        Tag("input", type="checkbox", name=name, defaultChecked=is_ticked or None)
+        elements.text(label)
 
 
 def submit_button(words: str, classes: str = "button primary", **more: Any) -> Tag:

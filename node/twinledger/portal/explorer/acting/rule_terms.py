@@ -9,12 +9,11 @@ from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.portal.explorer import elements, listings, words
 from twinledger.portal.explorer.acting.confirmation import confirm
-from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import listing
+from twinledger.proofs.wording.phrases import capital, listing
 from twinledger.rule_text import parse_rule
 from twinledger.twins.rules.definitions import ALARMS, Action, ActionKind
 from twinledger.twins.rules.well_formed import read_definition
@@ -80,9 +79,7 @@ def _action(action: Action) -> Iterator[str]:
 def text_and_sentences(version: RuleVersion, explanation: tuple[str, ...]) -> None:
     """Adds a version's text, and below it the sentences that explain it."""
     listings.block(version.text)
-    with Tag("ul"):
-        for sentence in explanation:
-            Tag("li", text=shortened(sentence, _SENTENCE_MAX))
+    elements.bullets(shortened(each, _SENTENCE_MAX) for each in explanation)
 
 
 def accept_button(visit: Visit, version: RuleVersion, explanation: tuple[str, ...]) -> None:

@@ -107,6 +107,12 @@ class FileField:
         self._last = None
         _release(self._key)
 
+    async def finish(self, _result: object) -> None:
+        """Closes its form after a success, as `confirm` would, and frees the file."""
+        self.release()
+        self._visit.overlay.clear()
+        await self._visit.refresh()
+
     async def _read(self) -> Upload | None:
         match await self._ask(_CHOSEN % self._input.id):
             case [serial, str(name), str(media_type), int(size)] if size >= 0:

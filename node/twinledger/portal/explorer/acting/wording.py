@@ -1,7 +1,6 @@
 """Operations and their effects for people: in the model's words, and with every value whole."""
 
 import json
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby, islice, zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
@@ -19,7 +18,8 @@ from twinledger.portal.explorer import elements, viewer_zone, vocabulary, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
 from twinledger.proofs.wording import phrases, units
-from twinledger.proofs.wording.operations import describe, party_phrase
+from twinledger.proofs.wording.catalogue import describe, say
+from twinledger.proofs.wording.phrases import capital
 from twinledger.twins.operations.exposure import path_of
 
 Item = TypeVar("Item")
@@ -39,7 +39,6 @@ _OWN_WORDS: Final = {
     "approve": ("reservation", "Your reservation"),
 }
 """The field of an operation in which its author writes, and its label."""
-_RULE_VERSION: Final = re.compile(r"(?<![\w/.-])([a-z][\w.-]*/[\w.-]+)@[0-9]+\b(?![.-]?\w)")
 
 
 class Row(NamedTuple):
@@ -63,16 +62,6 @@ def vocabularies(view: View, operations: Sequence[Operation]) -> Vocabularies:
                 else:
                     result[twin_id] = vocabulary.of_twin(view, twin_id)
     return result
-
-
-def capital(sentence: str) -> str:
-    """Returns a sentence that begins with a capital."""
-    return sentence[:1].upper() + sentence[1:]
-
-
-def without_versions(sentence: str) -> str:
-    """Returns a sentence with `maker/cold` for `maker/cold@1`. It is not for values."""
-    return _RULE_VERSION.sub(r"\1", sentence)
 
 
 def whole(model: Vocabulary, key: str, content: CanonicalValue) -> str:
@@ -107,7 +96,7 @@ def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Ite
         alarm = f"{phrases.name(message.name)} of {phrases.name(message.twin_id)}"
         sentence = f"close the alarm {alarm}, and earlier ones of that name"
     elif kind == "transfer_twin":
-        sentence = without_versions(sentence)
+        sentence = words.without_versions(sentence)
     elif kind == "commit_segment":
         sentence = "send private readings to their readers"
     elif kind == "vote":
@@ -178,9 +167,10 @@ def rows_with_present(
 
 def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator[Row]:
     asked = operation.ask_approval
-    parties = phrases.listing(map(party_phrase, asked.parties))
+    names = [say("party", each) for each in asked.parties]
+    parties = phrases.listing(names)
     if asked.required == 1:
-        parties = " or ".join(map(party_phrase, asked.parties))
+        parties = " or ".join(names)
     elif asked.required != len(asked.parties):
         parties = f"{asked.required} of {parties}"
     lifetime = words.duration(asked.lifetime_us)
@@ -242,7 +232,7 @@ def differences_of(simulation: Simulation, models: Vocabularies) -> Iterator[Row
 def effects_of(simulation: Simulation) -> Iterator[Row]:
     """Yields which rules would fire."""
     for firing in simulation.receipt.firings:
-        rule = f"The rule {without_versions(firing.rule)}"
+        rule = f"The rule {words.without_versions(firing.rule)}"
         if firing.detail.endswith(UNKNOWN_DURATION):
             yield Row(f"{rule} would take no action on {firing.twin_id}. {JUDGED}")
         else:
@@ -322,8 +312,7 @@ def add_exact(
     as_json: Callable[[Operation], Any] = operation_json,
 ) -> None:
     """Adds the fold-out with the operations as JSON."""
-    with Tag("details"):
-        Tag("summary", text=title)
+    with elements.details(title):
         _in_portions(
             operations,
             lambda it: Tag("pre", text=json.dumps(as_json(it), ensure_ascii=False)),

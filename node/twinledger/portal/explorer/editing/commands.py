@@ -18,7 +18,7 @@ from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import twins as actions
 from twinledger.portal.signing.signer import Result
-from twinledger.proofs.wording.operations import answer_phrase
+from twinledger.proofs.wording.catalogue import say
 from twinledger.twins.access_rules import Permission
 
 _WAITS: Final = {"30": "30 seconds", "300": "5 minutes", "3600": "1 hour", "43200": "12 hours"}
@@ -40,7 +40,7 @@ def offered(model: Vocabulary, allowed: rights.Rights) -> dict[str, str]:
 
 async def open_form(visit: Visit, twin_id: str) -> None:
     """Opens the form."""
-    with inputs.dialog(visit, f"Send a command to {twin_id}"):
+    with forms.dialog(visit, f"Send a command to {twin_id}"):
         model = await visit.ask(vocabulary.of_twin, twin_id)
         options = offered(model, await visit.ask(rights.on_twin, twin_id))
         draw = partial(_form, visit, twin_id, model)
@@ -90,7 +90,7 @@ def _outcome(view: View, twin_id: str, number: int) -> tuple[str, bool]:
     if command is None:
         return "It was sent. You may not read its answer, or newer commands have replaced it.", True
     if command.answered:
-        answer = answer_phrase(command.result, command.error or "")
+        answer = say("command_answer", command.result, command.error or "")
         return f"{words.authors(command.origin.authors)} answered {answer}.", True
     due = words.moment(command.deadline_us, seconds=True)
     if command.deadline_us <= words.now_us():  # an answer in time may still be on its way here
@@ -107,7 +107,7 @@ async def _open_outcome(visit: Visit, twin_id: str, name: str, result: Result) -
             timer.deactivate()
 
     visit.confirmation.clear()
-    with inputs.dialog(visit, f"{name}, to {twin_id}") as dialog:
+    with forms.dialog(visit, f"{name}, to {twin_id}") as dialog:
         status = Tag("div", role="status")
         region = Region("its answer", lambda: visit.ask(_outcome, twin_id, number), draw)
         timer = ui.timer(_LOOKING_S, lambda: region.reload() if dialog.is_open else None)

@@ -55,7 +55,7 @@ async def show(visit: Visit) -> None:
     signing_of(visit.request)
     options, model = await visit.ask(_load, visit.parameter("model"))
     owner = visit.identity.partition("/")[0]
-    frame.heading("New twin", f"It will belong to {owner}.", above=frame.section("Twins"))
+    frame.heading("New twin", f"It will belong to {owner}.", above="Twins")
     with elements.card(classes="stack narrow"):
         with elements.form(PATH, "entering"):
             elements.choice("Model", "model", options, model.model)

@@ -15,7 +15,6 @@ from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import closing, forms
 from twinledger.portal.explorer.acting.confirmation import confirm
 from twinledger.portal.explorer.acting.uploads import FileField, Upload
-from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.editing import inputs
 from twinledger.portal.explorer.editing.entries import Entry
 from twinledger.portal.explorer.editing.shapes import Shape
@@ -25,7 +24,7 @@ from twinledger.portal.signing.actions.twins import attach
 from twinledger.portal.signing.signer import Result
 from twinledger.portal.web.headers import PICTURES
 from twinledger.portal.web.principals import signing_of
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.phrases import capital, plural
 from twinledger.queries.handing_over import CONTAINS
 from twinledger.twins.access import CUSTODY_FILES
 
@@ -68,7 +67,7 @@ async def open_form(visit: Visit, twin_id: str, giver: str) -> None:
             await _confirm(visit, request)
 
     own = member_of(visit.identity)
-    with inputs.dialog(visit, f"Hand over {twin_id}" if own == giver else f"Take over {twin_id}"):
+    with forms.dialog(visit, f"Hand over {twin_id}" if own == giver else f"Take over {twin_id}"):
         owner, members, parts = await visit.ask(_choices, twin_id, giver)
         if not members:
             elements.empty("There is no other member.")
@@ -128,7 +127,7 @@ def open_report(visit: Visit, twin_id: str, custodian: str) -> None:
 
     name = capital(custodian)
     faults = {"lost": f"{name} has lost {twin_id}", "unanswered": f"{name} does not answer"}
-    with inputs.dialog(visit, f"Report on {twin_id}"), inputs.form(submit):
+    with forms.dialog(visit, f"Report on {twin_id}"), inputs.form(submit):
         forms.select("What happened", "fault", {"": "(choose)", **faults}).set(required=True)
         forms.reason_area("Reason, which every member can read", required=True)
         time = _time_field(visit, "Noticed at", "Leave it empty for now.")

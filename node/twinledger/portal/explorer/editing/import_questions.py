@@ -8,6 +8,7 @@ from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.editing.import_options import OPTIONS, add_fields, in_words
 from twinledger.portal.explorer.elements import Tag
+from twinledger.proofs.wording.phrases import capital
 
 _COLUMNS_MAX: Final = 40
 _OF_THE_TABLE: Final = frozenset({"table", "sheet", "header_row", "separator", "id"})
@@ -35,7 +36,7 @@ def add(
                 with Tag("fieldset"):
                     text = in_words(question.problem if question.answers else question.text)
                     is_word = text.partition(" ")[0].isalpha()  # and no name of a file
-                    Tag("legend", text=text[:1].upper() + text[1:] if is_word else text)
+                    Tag("legend", text=capital(text) if is_word else text)
                     _add_answers(question.answers, str(number), held)
                     _add_fields(question, keys, texts, columns)
     return drawn

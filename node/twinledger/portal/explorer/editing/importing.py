@@ -61,7 +61,7 @@ async def show(visit: Visit) -> None:
     """Fills the page."""
     subtitle = "You see a plan first. What the ledger already has is skipped."
     signing_of(visit.request)
-    frame.heading("Import", subtitle, above=frame.section("Twins"))
+    frame.heading("Import", subtitle, above="Twins")
     protocol = await visit.ask(consortium.protocol_in_force)
     _ImportPage(visit, may_be_private=protocol >= 3)  # noqa: PLR2004
 

@@ -1,4 +1,4 @@
-"""The elements of a value's fields, and the dialog that holds a form."""
+"""The elements of a value's fields."""
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -7,7 +7,6 @@ from typing import Final
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.acting import advice, forms
-from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.editing import shapes
 from twinledger.portal.explorer.editing.entries import ABSENT, Entry, Leaf, Locale, Maybe
 from twinledger.portal.explorer.editing.shapes import PLAIN_KINDS, Shape, Shapes
@@ -26,27 +25,6 @@ def locale_of(visit: Visit) -> Locale:
     """Returns how a page's viewer writes times and numbers."""
     language = visit.request.headers.get("accept-language", "")[:2].lower()
     return Locale(viewer_zone.current(), language in _WITH_DECIMAL_POINT)
-
-
-@contextmanager
-def dialog(visit: Visit, title: str) -> Iterator[Dialog]:
-    """Opens a dialog, which no reload of the page touches. An error replaces its content."""
-    opened = Dialog(visit.overlay, title)
-    opened.body.set(aria_live=None)
-    opened.ignore_outside_clicks()
-    with opened.body:
-        opened.heading(title)
-        try:
-            yield opened
-        except LedgerError as error:
-            with opened.body.clear():
-                opened.heading(title)
-                advice.problem(error)
-
-
-def review_button() -> None:
-    """Adds the button that leads from a form to its confirmation."""
-    forms.decision("Review")
 
 
 def chooser(
@@ -69,10 +47,10 @@ def chooser(
 
 @contextmanager
 def form(on_submit: Callable[[forms.Fields], Awaitable[object]]) -> Iterator[None]:
-    """Adds a form that ends with `review_button`."""
+    """Adds a form that ends with the button that leads to its confirmation."""
     with forms.form(on_submit):
         yield
-        review_button()
+        forms.decision("Review")
 
 
 def add(entry: Entry) -> None:

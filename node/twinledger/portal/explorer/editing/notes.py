@@ -21,8 +21,7 @@ from twinledger.portal.explorer.acting.uploads import FileField, Upload
 from twinledger.portal.explorer.editing import inputs
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import twins as actions
-from twinledger.portal.signing.signer import Result
-from twinledger.proofs.wording.operations import subject_phrase
+from twinledger.proofs.wording.catalogue import say
 from twinledger.proofs.wording.phrases import listing
 from twinledger.twins.private.collections import EVERY_MEMBER
 
@@ -38,7 +37,7 @@ def kind_of(path: str) -> str:
 
 def reader_names(readers: Sequence[str]) -> str:
     """Returns readers for a sentence, such as `clinic/nurse and insurer`."""
-    names = [x[7:] if re.fullmatch("member:[^:]+", x) else subject_phrase(x) for x in readers]
+    names = [x[7:] if re.fullmatch("member:[^:]+", x) else say("subject", x) for x in readers]
     return "all members" if EVERY_MEMBER in readers else listing(names)
 
 
@@ -84,9 +83,9 @@ class NoteFields:
     """The fields of a note, a photo and their readers, within a form."""
 
     def __init__(self, visit: Visit, audiences: dict[str, list[str]], label: str = "Note") -> None:
-        self._visit, self._audiences = visit, audiences
+        self._audiences = audiences
         forms.text_area(label, "note", maxlength=CHARACTERS_MAX)
-        self._photo = FileField(visit, "Photo", accept="image/*")
+        self.photo = FileField(visit, "Photo", accept="image/*")
         options = {each: each for each in audiences}
         forms.select("Who can read it", "readers", options, next(iter(options)))
         elements.note("Other members see only that you added something, and when.")
@@ -98,14 +97,8 @@ class NoteFields:
             raise LedgerError(Code.TOO_LARGE, f"a note has at most {CHARACTERS_MAX:,} characters")
         if (readers := self._audiences.get(fields.get("readers", ""))) is None:
             raise inputs.missing("choose who can read it")
-        photo = await self._photo.read()
+        photo = await self.photo.read()
         return Note(text, photo, readers, _files(text, photo))
-
-    async def finish(self, _result: Result) -> None:
-        """Closes the form after its success."""
-        self._photo.release()
-        self._visit.overlay.clear()
-        await self._visit.refresh()
 
 
 async def open_form(visit: Visit, twin_id: str) -> None:
@@ -116,12 +109,11 @@ async def open_form(visit: Visit, twin_id: str) -> None:
         if not note.files:
             raise inputs.missing("write a note, or choose a photo")
         action = actions.attach_all(twin_id, note.files, readers=note.readers)
-        await confirm(
-            visit, f"{title}?", action, verb="Add", then=entered.finish, details=note.add_details
-        )
+        finish, details = entered.photo.finish, note.add_details
+        await confirm(visit, f"{title}?", action, verb="Add", then=finish, details=details)
 
     title = f"Add a note or a photo to {twin_id}"
-    with inputs.dialog(visit, title):
+    with forms.dialog(visit, title):
         audiences = await visit.ask(audiences_of, twin_id)
         with inputs.form(submit):
             entered = NoteFields(visit, audiences)

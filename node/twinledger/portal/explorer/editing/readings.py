@@ -49,7 +49,7 @@ async def open_list(visit: Visit, twin_id: str, key: str) -> None:
         from_us = time.us if isinstance(time, Timestamp) else None
         await listing.reload()
 
-    with inputs.dialog(visit, f"Correct a reading of {twin_id}"):
+    with forms.dialog(visit, f"Correct a reading of {twin_id}"):
         model = await visit.ask(vocabulary.of_twin, twin_id)
         elements.line(f"Which reading of {model.name(key)} is wrong?")
         listing = Region(
@@ -110,7 +110,7 @@ async def _open_form(
         details, title = partial(wording.add_rows, rows), f"{verb} a reading of {twin_id}?"
         await confirm(visit, title, action, verb=verb, details=details, is_private=is_private)
 
-    with inputs.dialog(visit, f"Correct a reading of {twin_id}"):
+    with forms.dialog(visit, f"Correct a reading of {twin_id}"):
         elements.line(f"{model.name(key)} was {_text(model, key, sample)} on {when}.")
         if is_exception := not is_private and bool(await visit.ask(bindings.find, twin_id, key)):
             elements.warnings([_STILL_PUBLIC])

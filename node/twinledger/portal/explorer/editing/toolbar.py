@@ -9,7 +9,6 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.acting.confirmation import confirm
-from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.editing import commands, inputs, notes, readings, values
 from twinledger.portal.explorer.editing.rights import Rights
 from twinledger.portal.explorer.elements import Tag
@@ -17,6 +16,7 @@ from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import ask_approval
 from twinledger.portal.signing.actions.twins import transfer
+from twinledger.proofs.wording.phrases import capital
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.custody import custodian_of
 
@@ -75,7 +75,7 @@ async def _open_transfer(visit: Visit, twin_id: str) -> None:
             covered=["RULE_FOLLOWS"],
         )
 
-    with inputs.dialog(visit, f"Change the owner of {twin_id}"):
+    with forms.dialog(visit, f"Change the owner of {twin_id}"):
         if not (members := await visit.ask(_other_members, twin_id)):
             elements.empty("There is no other member.")
             return

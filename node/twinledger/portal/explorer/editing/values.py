@@ -77,14 +77,14 @@ async def _stored(visit: Visit, twin: TwinDetail, key: str) -> Stored:
 
 async def open_change(visit: Visit, twin_id: str, key: str) -> None:
     """Opens the form for a property that the twin has."""
-    with inputs.dialog(visit, f"Change a value of {twin_id}"):
+    with forms.dialog(visit, f"Change a value of {twin_id}"):
         twin, model, _ = await visit.ask(_load, twin_id)
         _ValueForm(visit, twin, model, key, await _stored(visit, twin, key), {})
 
 
 async def open_addition(visit: Visit, twin_id: str) -> None:
     """Opens the form for a property that the twin lacks, or for a new reading."""
-    with inputs.dialog(visit, f"Add a value to {twin_id}"):
+    with forms.dialog(visit, f"Add a value to {twin_id}"):
         twin, model, allowed = await visit.ask(_load, twin_id)
         audiences = await visit.ask(_audiences, twin)
 

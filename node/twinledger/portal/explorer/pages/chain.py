@@ -16,7 +16,7 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import activity, firings, sentences
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.proofs.wording import phrases
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.phrases import capital, plural
 
 _PAGE: Final = 25
 _BRIEF_MAX: Final = 160
@@ -43,11 +43,10 @@ async def show_blocks(visit: Visit) -> None:
         lambda: visit.ask(chain.blocks, limit=_PAGE, after=after),
         lambda page: _blocks(visit, page),
     )
-    await region.reload()
+    await visit.show(region, is_live=after is None)
     if rates:
         await rates.reload()
         visit.follow(rates.reload)
-        visit.follow(region.keep_up)
 
 
 def _blocks(visit: Visit, page: Page[BlockSummary]) -> None:
@@ -69,7 +68,7 @@ async def show_block(visit: Visit) -> None:
     height, after = visit.number("height") or 0, visit.parameter("after") or None
     block = await visit.ask(chain.block, height)
     made = f"Made on {words.moment(block.time_us, seconds=True)}."
-    heading = frame.heading(f"Block {height:,}", made, above=frame.section("Blocks"))
+    heading = frame.heading(f"Block {height:,}", made, above="Blocks")
     with heading.badges:
         elements.badge("certified", "proven")
     with heading.actions:
@@ -183,7 +182,7 @@ async def show_transaction(visit: Visit) -> None:
     recorded = f"Recorded on {words.moment(transaction.block_time_us, seconds=True)}."
     authors = transaction.authors
     title = f"Transaction by {words.authors(authors)}" if authors else "Transaction"
-    heading = frame.heading(title, recorded, above=frame.section("Blocks"))
+    heading = frame.heading(title, recorded, above="Blocks")
     with heading.actions:
         verifying.button(visit, claims.of_transaction(visit, transaction_id))
     if transaction.outcome is Outcome.COMMITTED:
@@ -268,7 +267,7 @@ def _operation(transaction: Transaction, index: int, update: updates.Update | No
             sentences.summary(update)
             elements.note(f"As signed: {sentence}.")
         return
-    elements.line(f"{sentence[0].upper()}{sentence[1:]}.", "grows")
+    elements.line(f"{capital(sentence)}.", "grows")
     for event in transaction.events[index : index + 1]:
         if event.version:
             retired = update is not None and event.subject in update.retired

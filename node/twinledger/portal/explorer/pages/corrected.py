@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.causes.queries import corrected_firing
@@ -21,8 +20,7 @@ _REASON_MAX: Final = 240
 
 def subject(change: CorrectedSample, model: Vocabulary) -> str:
     """Returns `State of health for 1 Jan 2026 00:00`."""
-    moment = words.moment(change.time_us, seconds=bool(change.time_us // SECOND_US % 60))
-    return f"{model.name(change.key)} for {moment}"
+    return f"{model.name(change.key)} for {words.reading_time(change.time_us)}"
 
 
 def values(change: CorrectedSample, model: Vocabulary) -> str:
@@ -51,8 +49,7 @@ def notes(changes: Sequence[CorrectedSample], count: int, model: Vocabulary) -> 
     """Adds a line for each of the first changes, of `count` in all."""
     for each in changes[:LISTED_MAX]:
         elements.line(sentence(each, model), "note attention")
-    if count > LISTED_MAX:
-        elements.line(f"and {count - LISTED_MAX:,} more", "note attention")
+    elements.rest(count - LISTED_MAX, "note attention")
 
 
 def of_firing(firing: ExplainedFiring, model: Vocabulary) -> None:
@@ -62,8 +59,7 @@ def of_firing(firing: ExplainedFiring, model: Vocabulary) -> None:
         other = "a later" if firing.edition == 1 else "another"
         unread = "" if each.was_read else f" (the rule read {other} reading)"
         elements.line(sentence(each.correction, model) + unread)
-    if firing.corrections > LISTED_MAX:
-        elements.line(f"and {firing.corrections - LISTED_MAX:,} more")
+    elements.rest(firing.corrections - LISTED_MAX, "")
 
 
 def creation(view: View, twin_id: str) -> tuple[ExplainedFiring, Vocabulary] | None:

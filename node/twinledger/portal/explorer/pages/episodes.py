@@ -31,7 +31,7 @@ async def show(visit: Visit) -> None:
     frame.heading(
         f"Time out of range of {twin_id}" if twin_id else "Time out of range",
         f"When the condition of {rule} held, by the corrected readings.",
-        above=frame.section("Rules"),
+        above="Rules",
     )
 
     async def load() -> tuple[Exposure, Page[Spell] | None]:
@@ -59,9 +59,7 @@ async def show(visit: Visit) -> None:
         PeriodFields("Show").fill(end_us - 7 * DAY_US if from_us is None else from_us, end_us)
     region = Region("the episodes", load, lambda it: _draw(visit, *it))
     await coverage.wait(visit.mirror, visit.identity)
-    await region.reload()
-    if twin_id and not after:
-        visit.follow(region.keep_up)
+    await visit.show(region, is_live=bool(twin_id) and not after)
 
 
 def _keep(visit: Visit, *names: str) -> None:
@@ -104,8 +102,7 @@ def _twins(visit: Visit, total: Exposure) -> None:
                 if it.member:
                     elements.text(f" with {it.member}", "quiet")
             for text in (alarm_sentences.minutes(it.held_us), f"{it.episodes:,}", it.remarks):
-                with cell():
-                    elements.text(text)
+                cell().write(text)
 
 
 def _spells(spells: Page[Spell]) -> None:
@@ -118,5 +115,4 @@ def _spells(spells: Page[Spell]) -> None:
             texts = [words.moment(each) if each else "" for each in (it.start_us, it.end_us)]
             texts += ["" if it.not_checked else alarm_sentences.minutes(it.held_us)]
             for text in (*texts, alarm_sentences.peak(it), alarm_sentences.remarks(it)):
-                with cell():
-                    elements.text(text)
+                cell().write(text)

@@ -19,7 +19,6 @@ from twinledger.mirror.typed_names import split_names
 from twinledger.portal.explorer import elements, verifying, viewer_zone, vocabulary
 from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.dialogs import Dialog
-from twinledger.portal.explorer.editing import inputs
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web.headers import file_name
@@ -66,7 +65,7 @@ async def _open(visit: Visit, twin_id: str) -> None:
         result.clear()
         asking.set_visibility(True)
 
-    with inputs.dialog(visit, f"Evidence about {twin_id}") as window:
+    with forms.dialog(visit, f"Evidence about {twin_id}") as window:
         offered = await visit.ask(_offered, twin_id)
         alarms = await visit.ask(alarm_names, twin_id)
         with elements.line(classes="stack") as asking:
@@ -100,18 +99,12 @@ def _fields(offered: dict[str, str]) -> None:
         with Tag("fieldset", "ticks"):
             Tag("legend", text="Values")
             for key, words in [*offered.items()][:_OFFERED_MAX]:
-                _tick(words, _VALUE + key, is_ticked=len(offered) <= VALUES_MAX)
-    _tick("With its parts, and other directly related twins", "parts", is_ticked=False)
+                forms.tick(words, _VALUE + key, is_ticked=len(offered) <= VALUES_MAX)
+    forms.tick("With its parts, and other directly related twins", "parts", is_ticked=False)
     with elements.details("More options", "stack"):
         elements.field("Further values, between commas", "values")
         elements.field("Only twins with these relationships, between commas", "relationships")
         forms.select("Largest size", "size", _SIZES, str(KILOBYTES))
-
-
-def _tick(words: str, name: str, *, is_ticked: bool) -> None:
-    with Tag("label", "tick"):
-        Tag("input", type="checkbox", name=name, defaultChecked=is_ticked)
-        elements.text(words)
 
 
 def _request(twin_id: str, fields: forms.Fields, *, has_values: bool) -> CaseRequest:
@@ -146,20 +139,14 @@ def _disclosure(window: Dialog, case: Case) -> None:
         Tag("h2", "name", "This file discloses")
     else:
         window.heading("This file discloses", "name")
-    _sentences(case.notes.discloses)
+    elements.bullets(case.notes.discloses, "sentences")
     for title, sentences in (
         ("Chosen for you", case.notes.choices),
         ("Left out", case.notes.left_out),
     ):
         if sentences:
             with elements.details(title, open=title == "Left out" or None):
-                _sentences(sentences)
-
-
-def _sentences(sentences: Sequence[str]) -> None:
-    with Tag("ul", "sentences"):
-        for each in sentences:
-            Tag("li", text=each)
+                elements.bullets(sentences, "sentences")
 
 
 def _download(visit: Visit, case: Case, back: Callable[[], None]) -> None:

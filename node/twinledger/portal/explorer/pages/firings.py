@@ -103,7 +103,7 @@ def _reasons(firing: ExplainedFiring, model: Vocabulary) -> None:
         with _row("Read"):
             for each in firing.inputs[:_INPUTS_MAX]:
                 _input(each, model, firing.edition)
-            _rest(len(firing.inputs) - _INPUTS_MAX)
+            elements.rest(len(firing.inputs) - _INPUTS_MAX)
 
 
 def _input(read: RuleInput, model: Vocabulary, edition: int) -> None:
@@ -153,7 +153,7 @@ def _outcome(explained: Listed) -> None:
     with _row("Did"):
         for each in firing.effects[:_EFFECTS_MAX]:
             _effect(each, explained)
-        _rest(len(firing.effects) - _EFFECTS_MAX)
+        elements.rest(len(firing.effects) - _EFFECTS_MAX)
         if firing.code:
             elements.line(f"left out an action: {firing.detail or firing.code}", "attention")
         elif firing.fans_out:
@@ -191,11 +191,6 @@ def _change(change: ChangedProperty, model: Vocabulary) -> str:
     key = f"{change.section}/{change.path}"
     content = "removed" if change.action is Action.DELETE else model.exact(key, change.value)
     return f"{model.name(key)} {content}"
-
-
-def _rest(count: int) -> None:
-    if count > 0:
-        elements.note(f"and {count:,} more")
 
 
 def _cause(firing: ExplainedFiring, *, linked: bool) -> None:

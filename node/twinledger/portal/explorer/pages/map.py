@@ -37,7 +37,7 @@ from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.proofs.wording import phrases, units
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.phrases import capital, plural
 
 _NONE: Final = "none"
 _RETIRED: Final = "Retired twins are left out; retired=true shows them."
@@ -288,7 +288,7 @@ def _title(quantity: Quantity, among: Sequence[Quantity]) -> str:
     if any(other.path == quantity.path and other.key != quantity.key for other in among):
         name += f" ({quantity.key.partition('/')[0]})"
     unit = units.symbol(quantity.unit)
-    return name[:1].upper() + name[1:] + (f", {unit}" if unit else "")
+    return capital(name) + (f", {unit}" if unit else "")
 
 
 def _colour_legend(scale: Scale) -> None:
@@ -380,7 +380,7 @@ def _whereabouts(route: Route, at_us: int | None) -> None:
     if fixes and route.source.geographic:
         (time_us, point), text = fixes[-1], words.position(fixes[-1].point)
         with elements.line():
-            elements.term(text[:1].upper() + text[1:], atlas.coordinates(point), "value")
+            elements.term(capital(text), atlas.coordinates(point), "value")
             elements.text(f" on {words.moment(time_us)}", "note")
 
 

@@ -237,7 +237,7 @@ async def show_proposal(visit: Visit) -> None:
 def _page(visit: Visit, detail: ProposalDetail, agreed: Consortium, reader: IdentityRecord) -> None:
     proposal = detail.proposal
     subtitle = f"Proposed by {words.authors([proposal.proposer])}."
-    heading = frame.heading(title_of(proposal.change), subtitle, above=frame.section("Proposals"))
+    heading = frame.heading(title_of(proposal.change), subtitle, above="Votes")
     with heading.badges:
         _status(detail)
     if detail.obstacle:

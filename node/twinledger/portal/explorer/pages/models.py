@@ -61,7 +61,7 @@ async def show_models(visit: Visit) -> None:
                 with elements.line(classes="entry"):
                     elements.model_link(each, each, "name grows")
                     elements.text(plural(counts[each], "twin"), "fixed-size")
-            _rest(len(labels) - _PAGE)
+            elements.rest(len(labels) - _PAGE, "entry note")
 
 
 def _table(
@@ -122,7 +122,7 @@ async def show_model(visit: Visit) -> None:
     model = await visit.ask(described, model_id, first)
     subtitle = label(model.record.model.labels.description)
     may_create = await creating.may_create(visit)
-    with frame.heading(model.words.kind, subtitle, above=frame.section("Models")).actions:
+    with frame.heading(model.words.kind, subtitle, above="Models").actions:
         if may_create:
             creating.link(model_id)
         elements.link("Show its twins", elements.address("/twins", {"model": model_id}), "button")
@@ -200,9 +200,4 @@ def _relatives(model: Description) -> None:
                     with elements.line(classes="entry"), elements.line():
                         elements.model_link(model.names[each], each, "name")
                         elements.note(each)
-                _rest(len(ids) - _RELATIVES_MAX)
-
-
-def _rest(count: int) -> None:
-    if count > 0:
-        elements.line(f"and {count:,} more", "entry note")
+                elements.rest(len(ids) - _RELATIVES_MAX, "entry note")

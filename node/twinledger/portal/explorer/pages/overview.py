@@ -6,7 +6,7 @@ from twinledger.mirror.alarms import conditions as alarm_conditions
 from twinledger.mirror.alarms import silences
 from twinledger.mirror.alarms.conditions import Troubled
 from twinledger.mirror.following.progress import Progress
-from twinledger.mirror.reading import history, overview
+from twinledger.mirror.reading import consortium, history, overview
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, updates, viewer_zone
 from twinledger.portal.explorer.acting import waiting
@@ -44,7 +44,7 @@ def _recent(view: View) -> list[updates.Update]:
 
 async def show(visit: Visit) -> None:
     """Fills the page, and keeps it up to date."""
-    with frame.heading(await visit.ask(overview.name)).actions:
+    with frame.heading((await visit.ask(consortium.current)).name).actions:
         frame.search_box()
     attention = Region("what needs attention", lambda: visit.ask(_attention), _draw_attention)
     inbox_link = Region("your inbox", lambda: visit.ask(waiting.find), inbox.overview_link)
@@ -56,12 +56,10 @@ async def show(visit: Visit) -> None:
     questions = Region("questions", lambda: visit.ask(compare.invitations), _questions, "")
     with elements.card("What happened last", f"times in {viewer_zone.name()}"):
         recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
-    await attention.reload()
+    await visit.show(attention)
     await visit.present()
-    for reload in (inbox_link.reload, figures.reload, questions.reload, recent.reload):
-        await reload()
-    for region in (attention, inbox_link, figures, recent):
-        visit.follow(region.keep_up)
+    await visit.show(inbox_link, figures, recent)
+    await questions.reload()
 
 
 def _headline(troubled: Troubled, outlook: silences.Outlook) -> tuple[str, str]:
@@ -107,9 +105,7 @@ def _silent(twin_ids: list[str]) -> None:
         return
     with elements.line(classes="entry"), elements.line():
         elements.Tag("span", "state", "No recent readings from ", data_state="stale")
-        for position, each in enumerate(twin_ids[:_SILENT_NAMED]):
-            elements.text(", " if position else "")
-            elements.twin_link(each)
+        elements.twin_links(twin_ids[:_SILENT_NAMED])
         elements.text(" and others." if twin_ids[_SILENT_NAMED:] else ".")
 
 

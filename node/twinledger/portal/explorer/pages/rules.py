@@ -73,9 +73,9 @@ async def show_rules(visit: Visit) -> None:
         "Rules",
         "What the ledger checks and does by itself, for the twins of those who accepted it.",
     )
-    region = Region("rules", lambda: visit.ask(_rows, after), lambda each: _table(visit, each))
-    await region.reload()
-    visit.follow(region.keep_up)
+    await visit.show(
+        Region("rules", lambda: visit.ask(_rows, after), lambda each: _table(visit, each))
+    )
 
 
 def _table(visit: Visit, listed: _Rows) -> None:
@@ -159,7 +159,7 @@ async def show_rule(visit: Visit) -> None:
     """Fills a rule's page. Parameters choose a `version`, and firings by `twin` or `cause`."""
     name = "{member}/{rule}".format_map(visit.request.path_params)
     rule, version, explanation = await visit.ask(_opening, name, visit.number("version"))
-    with frame.heading(rule.name, above=frame.section("Rules")).badges:
+    with frame.heading(rule.name, above="Rules").badges:
         badges = elements.line(classes="beside")
     after, wanted = visit.parameter("after") or None, _wanted(visit)
 
@@ -199,11 +199,8 @@ async def show_rule(visit: Visit) -> None:
             )
         with narrow:
             standing = Region("its terms", lambda: visit.ask(_now, version), draw_standing)
-    await standing.reload()
-    await region.reload()
-    visit.follow(standing.keep_up)
-    if after is None:
-        visit.follow(region.keep_up)
+    await visit.show(standing)
+    await visit.show(region, is_live=after is None)
 
 
 def _rights(rule: RuleSummary, version: RuleVersion) -> str:
@@ -345,8 +342,7 @@ def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
         for each in activity.explained:
             firings.entry(each)
         if twin_id or cause or kind == "Failures":
-            with elements.line(classes="entry note"):
-                elements.link("Show all firings", visit.address(**dict.fromkeys(_CHOICES)))
+            elements.last_link("Show all firings", visit.address(**dict.fromkeys(_CHOICES)))
     sentences.more(visit, activity.cursor, "Older", "Newest")
 
 

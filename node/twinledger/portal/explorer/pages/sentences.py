@@ -213,20 +213,6 @@ def when(time_us: int) -> None:
     label.set(title=words.moment(time_us, seconds=True))
 
 
-def event(visit: Visit, entry: HistoryEntry) -> None:
-    """Adds an event that was raised on a twin, for a narrow card."""
-    origin, name = entry.update.origin, event_text(entry.update)
-    with elements.line(classes="entry"):
-        with elements.line(classes="grows"):
-            elements.text(name, "value")
-            with elements.note(words.moment(origin.effective_time_us)):
-                elements.authors(", by ", origin.authors)
-        subject = f"{entry.update.twin_id}: event {name} by {words.authors(origin.authors)}."
-        verifying.button(
-            visit, claims.of_update(visit, entry, subject, ()), classes="button slight"
-        )
-
-
 def event_text(update: TwinUpdate) -> str:
     """Returns the name of a raised event, with its value if it has one: `cold (38.5)`."""
     raised = update.operation.raise_event

@@ -6,7 +6,8 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import twin_name
-from twinledger.mirror.reading import facets, history, twins
+from twinledger.mirror.alarms.backdrops import alarmed
+from twinledger.mirror.reading import details, facets, history, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.sql import bindings
@@ -37,7 +38,7 @@ from twinledger.portal.explorer.pages import (
 )
 from twinledger.portal.explorer.pages.acting import alarms, approvals, binding, custody, work_orders
 from twinledger.portal.explorer.pages.map import route_card
-from twinledger.portal.explorer.pages.twin_charts import ValueChart, alarmed_key
+from twinledger.portal.explorer.pages.twin_charts import ValueChart
 from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
@@ -117,31 +118,31 @@ def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Va
 async def show(visit: Visit) -> None:
     """Fills the page."""
     newest, span, model = await visit.ask(_opening, visit.twin())
-    _heading(newest, model)
+    await _heading(visit, newest, model)
     draw = partial(_draw_condition, visit)
     condition = Region("its condition", lambda: visit.ask(_condition, newest.id), draw)
     flag = Region("its cause", lambda: visit.ask(corrected.creation, newest.id), corrected.banner)
     former = await visit.ask(_former_values, newest) if newest.private_series else []
-    chosen = visit.parameter("chart") or await visit.ask(alarmed_key, newest.id)
+    chosen = visit.parameter("chart") or next(iter(await visit.ask(alarmed, newest.id)), "")
     page = _TwinPage(visit, newest, span, model, values_to_chart(newest, model, chosen), former)
-    await condition.reload()
-    await flag.reload()
+    await visit.show(condition, flag)
     await page.move()
-    for region in page.notices:
-        await region.reload()
-        visit.follow(region.keep_up)
-    for reload in (condition.keep_up, page.keep_up, flag.keep_up):
-        visit.follow(reload)
+    await visit.show(*page.notices)
+    visit.follow(page.keep_up)
 
 
-def _heading(twin: TwinDetail, model: Vocabulary) -> None:
-    with frame.heading(twin.id, above=frame.section("Twins")).badges:
+async def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
+    with frame.heading(twin.id, above="Twins").badges:
         if twin_name(twin.id) != twin.id:
             elements.text(f"Id: {twin.id}", "badge exact")
         if twin.retired:
             elements.retired_mark()
         if twin.model:
             elements.model_link(model.kind, twin.model, "badge")
+        if twin.successor:
+            is_retired = bool(await visit.ask(details.retired_among, [twin.successor]))
+            with elements.line("replaced by "):
+                elements.twin_link(twin.successor, retired=is_retired)
 
 
 def _condition(view: View, twin_id: str) -> tuple[Described, alarms.Listed]:
@@ -152,7 +153,7 @@ def _draw_condition(visit: Visit, answer: tuple[Described, alarms.Listed]) -> No
     described, listed = answer
     with elements.card(classes="condition"):
         conditions.banner(described)
-        alarms.twin_card(visit, described.condition.twin_id, listed)
+        alarms.twin_entries(visit, described.condition.twin_id, listed)
 
 
 def _proofs_card(visit: Visit, twin: TwinDetail) -> None:
@@ -164,22 +165,13 @@ def _proofs_card(visit: Visit, twin: TwinDetail) -> None:
 
 def _notices(visit: Visit, twin_id: str) -> list[Region[Any]]:
     """Adds the cards that change with other twins, and ignore the slider."""
+    orders = partial(visit.ask, work_orders.of_twin, twin_id)
+    asked = partial(visit.ask, approvals.open_on, twin_id)
+    predictions = partial(visit.ask, twin_predictions.of_twin, twin_id)
     return [
-        Region(
-            "open work orders",
-            lambda: visit.ask(work_orders.of_twin, twin_id),
-            partial(work_orders.twin_card, visit),
-        ),
-        Region(
-            "open approvals",
-            lambda: visit.ask(approvals.open_on, twin_id),
-            partial(approvals.twin_card, twin_id),
-        ),
-        Region(
-            "predictions",
-            lambda: visit.ask(twin_predictions.of_twin, twin_id),
-            twin_predictions.cards,
-        ),
+        Region("open work orders", orders, partial(work_orders.twin_card, visit)),
+        Region("open approvals", asked, partial(approvals.twin_card, twin_id)),
+        Region("predictions", predictions, twin_predictions.cards),
     ]
 
 
@@ -221,11 +213,10 @@ class _TwinPage:
             elif not is_series(main_key):  # its properties say what it is
                 history_card.move(wide)
             with narrow:
-                self.notices.append(custody.Card(visit, self._id, "stack").region)
+                self.notices.append(custody.Card(visit, self._id).region)
                 self.notices.append(route_card(visit, self._id))
                 _proofs_card(visit, newest)
-                draw_rules = partial(binding.twin_cards, visit, self._id)
-                self._rules = Region("its rules", self._load_rules, draw_rules)
+                self.notices.append(binding.card(visit, self._id))
                 self._around = Region("its surroundings", self._load_around, self._draw_around)
         earliest_us = span.earliest_us if span else words.now_us()
         self._slider = TimeSlider(visit, earliest_us, self.move)
@@ -240,7 +231,6 @@ class _TwinPage:
         await self._history.reload()
         await self._notes.reload()
         await self._files.reload()
-        await self._rules.reload()
         await self._around.reload()
 
     async def keep_up(self) -> None:
@@ -260,7 +250,6 @@ class _TwinPage:
         if self._twin and _readings_of(self._twin) != readings:
             for chart in self._charts:
                 await chart.show(self._twin, None)
-        await self._rules.keep_up()  # a trigger advances a rule without an update of the twin
         if self._twin and _marks_of_change(self._twin) != before:
             if self._older is None:
                 await self._history.keep_up()
@@ -333,9 +322,6 @@ class _TwinPage:
         self._older = cursor
         await self._history.reload()
 
-    async def _load_rules(self) -> binding.OfTwin:
-        return await self._visit.ask(binding.of_twin, self._id, self._slider.at_us)
-
     async def _load_around(self) -> twin_cards.Surroundings | None:
         if self._twin is None:
             return None
@@ -346,4 +332,3 @@ class _TwinPage:
             twin_cards.connections(self._visit, around, self._slider.at)
             twin_cards.dependents(around, self._slider.at)
             twin_cards.readers(around, self._words)
-            twin_cards.about(around)

@@ -14,7 +14,7 @@ from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Scope
-from twinledger.mirror.reading import consortium, details
+from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import Link, PrivateSummary, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.series.arrivals import LATE_US
@@ -25,7 +25,9 @@ from twinledger.portal.explorer.pages import twin_contents
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.predictions.form import RELATIONSHIP as PREDICTS
-from twinledger.proofs.wording import operations, phrases
+from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.catalogue import say
+from twinledger.proofs.wording.phrases import capital
 from twinledger.twins.access_rules import AnyRule, Effect, FleetRule
 from twinledger.twins.commands import Command
 from twinledger.twins.records import Origin
@@ -216,7 +218,7 @@ def commands(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
 def _answer_text(command: Command) -> str:
     if not command.answered:
         return f"no answer, due by {words.moment(command.deadline_us)}"
-    answer = operations.answer_phrase(command.result, command.error or "")
+    answer = say("command_answer", command.result, command.error or "")
     return f"{words.authors(command.origin.authors)} answered {answer}"
 
 
@@ -234,7 +236,6 @@ class Surroundings(NamedTuple):
 
     twin: TwinDetail
     groups: list[LinkGroup]
-    successor_retired: bool
     upstream: Graph
     impact: Graph
     protocol: int
@@ -246,10 +247,9 @@ def surroundings(view: View, twin: TwinDetail) -> Surroundings:
         *_groups(view, twin, twin.incoming, is_incoming=True),
         *_groups(view, twin, twin.outgoing, is_incoming=False),
     ]
-    retired = bool(twin.successor and details.retired_among(view, [twin.successor], twin.time_us))
     scope = Scope(twins=_TRACED_MAX, time_us=twin.time_us)
     graphs = queries.upstream(view, twin.id, scope), queries.impact(view, twin.id, scope)
-    return Surroundings(twin, groups, retired, *graphs, consortium.protocol_in_force(view))
+    return Surroundings(twin, groups, *graphs, consortium.protocol_in_force(view))
 
 
 def _groups(
@@ -277,8 +277,7 @@ def connections(visit: Visit, around: Surroundings, at: str) -> None:
             with elements.line(classes="entry"), elements.line(classes="grows"):
                 _group(visit, around, group, at)
         if sum(len(each.links) for each in around.groups) < len(twin.incoming + twin.outgoing):
-            with elements.line(classes="entry note"):
-                elements.link("There are more", _graph(twin.id, "around", at, steps=1))
+            elements.last_link("There are more", _graph(twin.id, "around", at, steps=1))
 
 
 def _group(visit: Visit, around: Surroundings, group: LinkGroup, at: str) -> None:
@@ -314,8 +313,7 @@ def dependents(around: Surroundings, at: str) -> None:
         if any(each.depth > 1 for each in around.upstream.twins):  # else they are listed above
             _traced("Relationships lead to it from", around.upstream, at, "nothing")
         _traced("If it fails, these are cut off", around.impact, at, "none")
-        with elements.line(classes="entry note"):
-            elements.link("Show on the map", elements.address("/map", {"twin": twin.id, "at": at}))
+        elements.last_link("Show on the map", elements.address("/map", {"twin": twin.id, "at": at}))
 
 
 def _traced(label: str, graph: Graph, at: str, none: str) -> None:
@@ -355,19 +353,7 @@ def _rule(rule: AnyRule, model: Vocabulary, owner: str) -> str:
     rights = phrases.listing(str(each.name).lower() for each in rule.permissions)
     part = model.name(rule.path) if "/" in rule.path else rule.path or "all of it"
     end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
-    subject = operations.subject_phrase(rule.subject.text)
+    subject = say("subject", rule.subject.text)
     is_for_fleet = isinstance(rule, FleetRule)
     scope = f" That holds for all twins of this kind that {owner} owns." * is_for_fleet
-    return f"{subject[:1].upper()}{subject[1:]} {may} {rights} {part}{end}.{scope}"
-
-
-def about(around: Surroundings) -> None:
-    """Adds the twin's model, owner and version."""
-    twin = around.twin
-    with elements.details("About", "card", open=bool(twin.successor) or None):
-        with elements.fact("model"):
-            elements.model_link(twin.model or "none", twin.model)
-        elements.facts({"owner": twin.owner, "updates": f"{twin.version:,}"})
-        if twin.successor:
-            with elements.fact("replaced by"):
-                elements.twin_link(twin.successor, retired=around.successor_retired)
+    return f"{capital(subject)} {may} {rights} {part}{end}.{scope}"

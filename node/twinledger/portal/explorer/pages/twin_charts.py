@@ -13,7 +13,6 @@ from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.series.samples import EMPTY_BUCKETS
 from twinledger.mirror.reading.sql.periods import Period
-from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import (
     claims,
     drawings,
@@ -57,11 +56,6 @@ def around(spell: Spell, newest_us: int) -> Period | None:
     margin_us = max(2 * length_us, 3 * HOUR_US)
     from_us, to_us = spell.start_us - margin_us, spell.start_us + length_us + margin_us
     return Period.of(from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US)
-
-
-def alarmed_key(view: View, twin_id: str) -> str:
-    """Returns the key whose chart shows the twin's latest open alarm; empty if there is none."""
-    return next(iter(backdrops.alarmed(view, twin_id)), "")
 
 
 class ValueChart:
@@ -242,26 +236,11 @@ class ValueChart:
         with elements.note(drawings.caption(plot, self._words)):
             when = words.period(*chosen) if chosen else f"Times in {viewer_zone.name()}"
             elements.text(f" {when}.")
-            if not chosen:
-                self._silence(plot)
-            elif chosen is self._of_alarm:
+            if chosen and chosen is self._of_alarm:
                 elements.text(" This is the time of its open alarm.")
         self._episodes(backdrop)
         self._irregular(plot)
         self._remarks(plot)
-
-    def _silence(self, plot: Plot) -> None:
-        newest, now_us, gap_us = self._newest, words.now_us(), drawings.gap_us(plot)
-        is_unknown = self._private and (not self._private.readable or self._private.doubt(newest))
-        if not gap_us or is_unknown or now_us - newest.time_us <= gap_us:
-            return
-        silence = f" No readings since {words.moment(newest.time_us)}."
-        if now_us - newest.origin.block_time_us > gap_us:
-            quiet = words.duration(now_us - newest.origin.block_time_us)
-            silence += f" {words.authors(newest.origin.authors)} has sent none for {quiet}."
-            elements.text(silence, "attention")
-        else:
-            elements.text(silence)
 
     def _episodes(self, backdrop: Backdrop) -> None:
         with elements.line(classes="note chart-keys"):
@@ -292,8 +271,7 @@ def _folded(summary: str, texts: list[str], count: int) -> None:
         with elements.details(summary, "chart-fold"):
             for each in texts:
                 elements.note(each)
-            if count > len(texts):
-                elements.note(f"and {count - len(texts):,} more")
+            elements.rest(count - len(texts))
 
 
 def _chosen_period(visit: Visit) -> Period | None:

@@ -22,7 +22,8 @@ from twinledger.portal.explorer.editing.notes import kind_of, reader_names
 from twinledger.portal.explorer.elements import Tag, Tone
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.headers import PDF, PICTURES
-from twinledger.proofs.wording import operations, phrases
+from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.catalogue import say
 from twinledger.twins.content.records import Content
 
 LISTED_MAX: Final = 100
@@ -127,7 +128,7 @@ async def _ask_holders(visit: Visit, record: Content) -> None:
         return contents.holders(visit.mirror, visit.identity, record.twin_id, record.path)
 
     with Dialog(visit.overlay, "Holders").body:
-        Tag("h2", "title", f"Who holds {operations.content_phrase(record.twin_id, record.path)}")
+        Tag("h2", "title", f"Who holds {say('content', record.twin_id, record.path)}")
         answers = Region("their statements", load, _draw_holders, "")
         elements.note(
             "Each member signs its own statement. Nobody can prove that no copy exists, and what"

@@ -174,7 +174,8 @@ def _first_value(
             elements.text("private", "quiet")
             return
         claim = claims.of_value(visit, twin.id, path_values.stored(value), it.model)
-        verifying.value(visit, claim, it.model.value(key, value.value))
+        button = verifying.button(visit, claim, "Verify", "provable value")
+        button.write(it.model.value(key, value.value))
         if is_series(key):
             with elements.note():
                 visit.age(value.time_us)

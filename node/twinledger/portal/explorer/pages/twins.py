@@ -17,6 +17,7 @@ from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.twins import COLUMNS_MAX
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, frame, holding_field, vocabulary, words
+from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.editing import creating, importing
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import twin_table
@@ -181,9 +182,7 @@ async def show(visit: Visit) -> None:
         return table
 
     region = Region("twins", load, partial(twin_table.draw, visit))
-    await region.reload()
-    if not query.after:
-        visit.follow(region.keep_up)
+    await visit.show(region, is_live=not query.after)
 
 
 def _filter_and_order(visit: Visit, choices: Facets, sort: str) -> None:
@@ -218,9 +217,7 @@ def _columns_form(
     with Tag("form", "stack close") as form:
         with Tag("fieldset", "ticks", aria_label="Columns"):
             for key in dict.fromkeys([*ticked, *names]):
-                with Tag("label", "tick"):
-                    Tag("input", type="checkbox", name=key, defaultChecked=key in ticked or None)
-                    elements.text(names.get(key) or words.key(key))
+                forms.tick(names.get(key) or words.key(key), key, is_ticked=key in ticked)
         with elements.line():
             Tag("button", "button", "Show these columns", type="submit", name="show")
         views.fields()

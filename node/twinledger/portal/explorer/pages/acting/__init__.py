@@ -1,5 +1,5 @@
 """The work that waits for people.
 
-Read in this order: `inbox`, `approvals`, `answering`, `alarms`, `work_orders`, and `binding` (a
-twin's rules).
+Read in this order: `inbox`, `approvals`, `answering`, `offers` with `scan`, `alarms`,
+`work_orders`, and two cards of a twin: `custody` and `binding` (its rules).
 """

@@ -15,13 +15,12 @@ from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, vocabulary, words
 from twinledger.portal.explorer.acting import advice, closing, rule_terms
-from twinledger.portal.explorer.acting.wording import capital, without_versions
 from twinledger.portal.explorer.conditions import Trigger
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import corrected, episodes, sentences, twin_contents
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.phrases import capital
 
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5
@@ -99,7 +98,7 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
     }
     triggers = {
         (it.twin_id, it.rule): conditions.trigger(view, it, vocabulary.of_twin(view, it.twin_id))
-        for it in (each.latest or each.newest for each in groups)
+        for it in (each.current for each in groups)
         if it.rule
     }
     return Listed(
@@ -149,9 +148,7 @@ async def show(visit: Visit) -> None:
         lambda each: _list(visit, where, each),
     )
     await coverage.wait(visit.mirror, visit.identity)
-    await region.reload()
-    if not after:
-        visit.follow(region.keep_up)
+    await visit.show(region, is_live=not after)
 
 
 def _shown(where: AlarmFilter) -> str:
@@ -176,7 +173,7 @@ def _list(visit: Visit, where: AlarmFilter, listed: Listed) -> None:
 
 def holds(group: AlarmGroup) -> bool:
     """Returns whether the cause of an open group goes on."""
-    alarm = group.latest or group.newest
+    alarm = group.current
     return bool(alarm.holds) and alarm.state is AlarmState.OPEN
 
 
@@ -188,7 +185,7 @@ def entries(visit: Visit, listed: Listed, *, names_twin: bool) -> None:
 
 def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) -> None:
     """Adds a group of alarms, with its closing or the means to close it."""
-    alarm = group.latest or group.newest
+    alarm = group.current
     with elements.line(classes="entry"):
         with elements.line(classes="grows"):
             if names_twin:
@@ -197,7 +194,7 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             elements.text(alarm.name, "value")
             elements.text(_value_text(alarm))
             if alarm.explanation:
-                elements.line(without_versions(alarm.explanation))
+                elements.line(words.without_versions(alarm.explanation))
             _episode(alarm, listed.triggers.get((alarm.twin_id, alarm.rule or ""), Trigger()))
             _holders(alarm, listed.custodians.get(alarm.twin_id) if names_twin else None)
             _source(group)
@@ -261,7 +258,7 @@ def _value_text(alarm: RaisedAlarm) -> str:
 
 
 def _source(group: AlarmGroup) -> None:
-    alarm = group.latest or group.newest
+    alarm = group.current
     origin = alarm.origin
     with elements.note():
         elements.text("The newest by " if group.count > 1 else "By ")
@@ -310,23 +307,11 @@ def of_twin(view: View, twin_id: str) -> Listed:
     return replace(listed, cursor=listed.cursor and "more")
 
 
-def twin_card(visit: Visit, twin_id: str, listed: Listed) -> None:
+def twin_entries(visit: Visit, twin_id: str, listed: Listed) -> None:
     """Adds a twin's open alarms if it has any, and what was not checked."""
     elements.warnings(
         advice.in_browser(it) for it in listed.warnings if it.startswith(coverage.NOT_CHECKED)
     )
-    if not listed.groups:
-        return
-    with elements.card("Open alarms", "now, whatever time the slider shows"):
-        entries(visit, listed, names_twin=False)
-        if listed.cursor:
-            with elements.line(classes="entry note"):
-                elements.link("There are more", elements.address("/alarms", {"twin": twin_id}))
-
-
-def count_link(counted: tuple[int, bool]) -> None:
-    """Adds the result of `queries.open_count` as a link, unless there is no open alarm."""
-    count, has_more = counted
-    if count:
-        with Tag("div", "alarm warning", role="status"):
-            elements.link("At least " * has_more + plural(count, "open alarm"), "/alarms", "name")
+    entries(visit, listed, names_twin=False)
+    if listed.cursor:
+        elements.last_link("There are more", elements.address("/alarms", {"twin": twin_id}))

@@ -15,12 +15,12 @@ from twinledger.portal.explorer.acting import advice, forms, rule_terms, wording
 from twinledger.portal.explorer.acting.confirmation import confirm
 from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.pages.acting import offers
-from twinledger.portal.explorer.pages.acting.offers import Condition, twins_text
+from twinledger.portal.explorer.pages.acting.offers import Condition
 from twinledger.portal.explorer.pages.rules import explanation_of
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.phrases import capital, plural, some
 from twinledger.twins.reading import find_twin
 
 _RULES_MAX: Final = 25
@@ -54,7 +54,7 @@ def add_following(listed: list[Following], *, names_twins: bool = True) -> None:
     for each in listed[:_RULES_MAX]:
         with elements.line():
             rule_terms.link(each.name, "value")
-            elements.text(f" stays with {twins_text(each.twin_ids) if names_twins else 'it'}. ")
+            elements.text(f" stays with {some(each.twin_ids) if names_twins else 'it'}. ")
             if each.version is None:
                 elements.text("The ledger has no such rule.", "attention")
             else:
@@ -68,7 +68,7 @@ def add_texts(listed: list[Following]) -> None:
     """Adds those rules whole."""
     for each in listed:
         if each.version:
-            elements.line(f"{each.name} comes with {twins_text(each.twin_ids)}", "name")
+            elements.line(f"{each.name} comes with {some(each.twin_ids)}", "name")
             rule_terms.text_and_sentences(each.version, each.explanation)
 
 
@@ -82,10 +82,10 @@ def headline(view: View, approval: ApprovalDetail) -> str:
     known = {each.twin_id for each in approval.rule_changes if each.known}
     # Anybody can ask for a transfer, and must not pass for the owner by that.
     twins = [find_twin(view.state, TwinId(it)) if it in known else None for it in twin_ids]
-    owners, lead = {each and each.owner for each in twins}, wording.capital(asker)
+    owners, lead = {each and each.owner for each in twins}, capital(asker)
     if owners == {own} and new_owners == {asker}:
-        return f"{lead} asks you for the ownership of {twins_text(twin_ids)}."
-    subject = f" of {twins_text([*approval.twins])}" if approval.twins else ""
+        return f"{lead} asks you for the ownership of {some(twin_ids)}."
+    subject = f" of {some([*approval.twins])}" if approval.twins else ""
     changes = "a change" if approval.operation_count == 1 else f"{approval.operation_count} changes"
     lead = words.authors(approval.asked.authors) if asker == own else lead
     return f"{lead} asks you to approve {changes}{subject}."
@@ -174,20 +174,15 @@ def _reserve(visit: Visit, approval: ApprovalDetail, condition: Condition) -> No
             raise LedgerError(Code.BAD_REQUEST, "say what is wrong with it")
         await _approve(visit, approval, condition, reservation)
 
-    title = "Accept with a reservation"
-    dialog = Dialog(visit.overlay, title)
-    dialog.ignore_outside_clicks()
-    with dialog.body:
-        dialog.heading(title)
-        with forms.form(submit):
-            forms.reason_area("What is wrong with it?", required=True)
-            elements.note("You take it all the same. Every member can read this, for good.")
-            forms.decision("Review", dialog.close)
+    with forms.dialog(visit, "Accept with a reservation") as dialog, forms.form(submit):
+        forms.reason_area("What is wrong with it?", required=True)
+        elements.note("You take it all the same. Every member can read this, for good.")
+        forms.decision("Review", dialog.close)
 
 
 def _decline(visit: Visit, approval: ApprovalDetail, verb: str = "Decline") -> None:
     def details() -> None:
-        asked = wording.without_versions(approval.first_sentence)
+        asked = words.without_versions(approval.first_sentence)
         elements.line(f"It asks to {asked}. You cannot approve it afterwards.")
 
     async def submit(fields: forms.Fields) -> None:
@@ -195,9 +190,6 @@ def _decline(visit: Visit, approval: ApprovalDetail, verb: str = "Decline") -> N
         await confirm(visit, f"{title}?", action, verb=verb, details=details)
 
     title = "Decline this request" if verb == "Decline" else "Refuse the offer"
-    dialog = Dialog(visit.overlay, title)
-    with dialog.body:
-        dialog.heading(title)
-        with forms.form(submit):
-            forms.reason_area(f"Your reason, for {words.authors(approval.asked.authors)}")
-            forms.decision("Review", dialog.close)
+    with forms.dialog(visit, title) as dialog, forms.form(submit):
+        forms.reason_area(f"Your reason, for {words.authors(approval.asked.authors)}")
+        forms.decision("Review", dialog.close)

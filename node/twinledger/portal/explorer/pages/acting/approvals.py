@@ -18,14 +18,13 @@ from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import claims, elements, frame, verifying, words
 from twinledger.portal.explorer.acting import advice, wording
-from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.elements import Tag, Tone
 from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.pages.acting import answering, offers
 from twinledger.portal.explorer.pages.acting.offers import Condition
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.operations import party_phrase
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.catalogue import say
+from twinledger.proofs.wording.phrases import capital, plural
 from twinledger.twins.records import Origin
 
 _LABEL_STAYS: Final = "A printed label keeps working, and shows only what the new owner chooses."
@@ -65,9 +64,7 @@ async def show_approvals(visit: Visit) -> None:
         )
         return page.items, page.next
 
-    region = Region("approvals", lambda: visit.ask(load), lambda each: _list(visit, *each))
-    await region.reload()
-    visit.follow(region.keep_up)
+    await visit.show(Region("approvals", lambda: visit.ask(load), lambda each: _list(visit, *each)))
 
 
 def _list(visit: Visit, approvals: tuple[ApprovalSummary, ...], cursor: str | None) -> None:
@@ -93,7 +90,7 @@ def summary(approval: ApprovalSummary) -> str:
     """Returns its first change in short, and how many more there are."""
     others = approval.operation_count - 1
     rest = f", and {plural(others, 'more change')}" if others else ""
-    return wording.without_versions(approval.first_sentence) + rest
+    return words.without_versions(approval.first_sentence) + rest
 
 
 def _entry(approval: ApprovalSummary) -> None:
@@ -136,9 +133,8 @@ def twin_card(twin_id: str, page: Page[ApprovalSummary]) -> None:
                 if each.waits_for_you:
                     _status(each)
         if page.next:
-            with elements.line(classes="entry note"):
-                address = elements.address("/approvals", {"twin": twin_id, "show": "open"})
-                elements.link("There are more", address)
+            address = elements.address("/approvals", {"twin": twin_id, "show": "open"})
+            elements.last_link("There are more", address)
 
 
 async def show_approval(visit: Visit) -> None:
@@ -183,7 +179,7 @@ def _page(
     condition: Condition | None,
 ) -> None:
     if condition and condition.question and approval.waits_for_you:
-        frame.heading(condition.question, above=frame.section("Inbox"))
+        frame.heading(condition.question, above="Inbox")
         _alarm(approval)
         with elements.card(classes="stack close narrow"):
             offer(visit, approval, following, condition)
@@ -197,7 +193,7 @@ def _page(
         f"Asked for by {words.authors(asked.authors)} on {words.moment(asked.block_time_us)}."
     )
     title = shortened(capital(summary(approval)), _REASON_MAX)
-    heading = frame.heading(title, subtitle, above=frame.section("Approvals"))
+    heading = frame.heading(title, subtitle, above="Approvals")
     with heading.badges:
         _status(approval)
     with heading.actions:
@@ -260,7 +256,7 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
             with elements.line(classes="entry"), elements.line(classes="grows"):
                 sentence, operation = approval.sentences[index], approval.operations[index]
                 if is_sale := operation.HasField("transfer_twin"):
-                    sentence = wording.without_versions(sentence)
+                    sentence = words.without_versions(sentence)
                 elements.line(f"{capital(sentence)}.")
                 if not done and is_sale:
                     elements.line(f"{_POLICY_STAYS} {_LABEL_STAYS}", "note")
@@ -297,7 +293,7 @@ def _seat(seat: PartyAnswer) -> None:
 
 def _party(party: str) -> str:
     kind, _, name = party.partition(":")
-    return words.authors([name]) if kind == "identity" else capital(party_phrase(party))
+    return words.authors([name]) if kind == "identity" else capital(say("party", party))
 
 
 def _signed(origin: Origin) -> None:
@@ -335,9 +331,7 @@ def _record(approval: ApprovalDetail) -> None:
             elements.facts({"because": f"“{approval.closing_reason}”"}, "exact")
         if approval.twins:
             with elements.fact("twins"):
-                for position, twin_id in enumerate(approval.twins[:_ON_A_TWIN]):
-                    elements.text(", " if position else "")
-                    elements.twin_link(twin_id)
+                elements.twin_links(approval.twins[:_ON_A_TWIN])
                 if len(approval.twins) > _ON_A_TWIN:
                     elements.text(f" and {len(approval.twins) - _ON_A_TWIN:,} more")
         with elements.details("Its number, block and hash"):

@@ -1,50 +1,40 @@
-"""The cards of a twin's rules and events."""
+"""The card of a twin's rules."""
 
-from typing import Final, NamedTuple
+from functools import partial
+from typing import Final
 
 from twinledger.mirror import bindings
 from twinledger.mirror.bindings import BindingRule, FanOutProgress, PendingFiring
 from twinledger.mirror.causes.answers import ExplainedFiring
-from twinledger.mirror.reading import history
-from twinledger.mirror.reading.answers import HistoryEntry
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.acting import rule_terms
-from twinledger.portal.explorer.pages import firings, sentences
-from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.explorer.pages import firings
+from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.proofs.wording.phrases import listing
 
-_EVENTS_MAX: Final = 5
 _REFUSED_MAX: Final = 10
+OfTwin = list[tuple[BindingRule, ExplainedFiring | None]]
 
 
-class OfTwin(NamedTuple):
-    """The rules that bind a twin now, each with its last firing there, and the twin's events."""
-
-    bound_by: list[tuple[BindingRule, ExplainedFiring | None]]
-    events: list[HistoryEntry]
-
-
-def of_twin(view: View, twin_id: str, until_us: int | None) -> OfTwin:
-    """Returns a twin's rules, and its newest events up to a time."""
-    rules = bindings.of_twin(view, twin_id)
-    return OfTwin(
-        [(each, firings.last(view, each.rule.id.partition("@")[0], twin_id)) for each in rules],
-        history.raised(view, twin_id, until_us=until_us, limit=_EVENTS_MAX),
+def card(visit: Visit, twin_id: str) -> Region[OfTwin]:
+    """Adds the rules that bind a twin now, each with its last firing there, if it has any."""
+    return Region(
+        "its rules", partial(visit.ask, _of_twin, twin_id), partial(_draw, visit, twin_id)
     )
 
 
-def twin_cards(visit: Visit, twin_id: str, answer: OfTwin) -> None:
-    """Adds the rules that bind a twin and the events that were raised on it, if there are any."""
-    if answer.bound_by:
+def _of_twin(view: View, twin_id: str) -> OfTwin:
+    rules = bindings.of_twin(view, twin_id)
+    return [(each, firings.last(view, each.rule.id.partition("@")[0], twin_id)) for each in rules]
+
+
+def _draw(visit: Visit, twin_id: str, rules: OfTwin) -> None:
+    if rules:
         with elements.card("Rules", "that bind it now"):
-            for bound, firing in answer.bound_by:
+            for bound, firing in rules:
                 with elements.line(classes="entry"), elements.line(classes="grows"):
                     _rule(visit, twin_id, bound, firing)
-    if answer.events:
-        with elements.card("Events", "the newest"):
-            for event in answer.events:
-                sentences.event(visit, event)
 
 
 def _rule(visit: Visit, twin_id: str, bound: BindingRule, firing: ExplainedFiring | None) -> None:

@@ -16,13 +16,13 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.acting import wording
 from twinledger.portal.explorer.acting.confirmation import confirm
-from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.editing import hand_overs
 from twinledger.portal.explorer.pages import twin_contents
 from twinledger.portal.explorer.pages.acting import offers
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.signing import actions
 from twinledger.portal.web.principals import can_sign
+from twinledger.proofs.wording.phrases import capital
 from twinledger.twins.access import KEEPERS
 from twinledger.twins.content.records import Content
 from twinledger.twins.custody import CustodyKind
@@ -73,12 +73,12 @@ def _standing(view: View, twin_id: str, after: str | None) -> _Standing | None:
 class Card:
     """The card on a twin's page. It ignores the slider, and is empty before protocol 3."""
 
-    def __init__(self, visit: Visit, twin_id: str, classes: str) -> None:
+    def __init__(self, visit: Visit, twin_id: str) -> None:
         self._visit, self._id = visit, twin_id
         self._after: str | None = None
         self._older: str | None = None
         self._photos: dict[int | None, ContentDetail] = {}
-        self.region = Region("who has it", self._load, self._draw, classes)
+        self.region = Region("who has it", self._load, self._draw)
 
     async def _load(self) -> _Standing | None:
         visit = self._visit

@@ -26,7 +26,7 @@ from twinledger.portal.explorer.pages.acting import (
     work_orders,
 )
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.phrases import listing, plural
+from twinledger.proofs.wording.phrases import capital, listing, plural
 from twinledger.queries.handing_over import moves_in
 
 _ROWS_MAX: Final = 6
@@ -109,9 +109,7 @@ async def show(visit: Visit) -> None:
     if await visit.ask(consortium.protocol_in_force) >= offers.PROTOCOL:
         with heading.actions:
             elements.link("Take over an item", scan.PATH, "button")
-    region = Region("the inbox", lambda: _load(visit), lambda each: _draw(visit, each))
-    await region.reload()
-    visit.follow(region.keep_up)
+    await visit.show(Region("the inbox", lambda: _load(visit), lambda each: _draw(visit, each)))
 
 
 def _draw(visit: Visit, items: _Items) -> None:
@@ -155,17 +153,21 @@ def _add_news(items: _Items) -> None:
         for each in items.failed:
             _failed(each)
     if items.unclosable:
-        alarms.count_link(items.unclosable)
+        count, has_more = items.unclosable
+        if count:
+            with elements.Tag("div", "alarm warning", role="status"):
+                text = "At least " * has_more + plural(count, "open alarm")
+                elements.link(text, "/alarms", "name")
         elements.note(
             f"You can read alarms, but not close them or ask for approval. {advice.UPGRADE}"
         )
 
 
 def _failed(approval: ApprovalDetail) -> None:
-    headline = f"{wording.capital(approval.status)}: {approvals.summary(approval)}"
+    headline = f"{capital(approval.status)}: {approvals.summary(approval)}"
     with _item(headline, f"/approvals/{approval.number}"):
         if approval.obstacle:
-            elements.line(f"{wording.capital(approval.obstacle)}.")
+            elements.line(f"{capital(approval.obstacle)}.")
         if approval.closed and approval.closing_reason:
             wording.add_reason(approval.closing_reason, approval.closed.authors[0])
         elements.note("Nothing of it happens. You can ask again.")
@@ -179,8 +181,7 @@ def _kind(title: str, field: str, items: _Items, listed: object) -> Iterator[Non
     with elements.card(title, classes="inbox"):
         yield
         if field in items.incomplete:
-            with elements.line(classes="entry note"):
-                elements.link("There may be more. See the whole list", _LISTS[field])
+            elements.last_link("There may be more. See the whole list", _LISTS[field])
 
 
 @contextmanager
@@ -222,7 +223,7 @@ def _approval(visit: Visit, asked: _Asked) -> None:
 
 def _proposal(visit: Visit, detail: ProposalDetail) -> None:
     proposal = detail.proposal
-    proposer = wording.capital(proposal.proposing_member)
+    proposer = capital(proposal.proposing_member)
     headline = f"{proposer} proposes: {members.title_of(proposal.change)}."
     with _item(headline, f"/proposals/{proposal.number}", proposal.reason):
         for sentence in members.further_meaning(detail)[:_ROWS_MAX]:

@@ -10,7 +10,6 @@ from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, vocabulary, words
 from twinledger.portal.explorer.acting import wording
-from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
@@ -21,7 +20,7 @@ from twinledger.portal.signing.conditions import (
     OfferedValue,
     inspect,
 )
-from twinledger.proofs.wording.phrases import listing, plural
+from twinledger.proofs.wording.phrases import capital, listing, plural, some
 from twinledger.queries.handing_over import is_offered, moves_in
 from twinledger.twins.approvals import find_approval
 from twinledger.twins.reading import find_twin
@@ -69,12 +68,6 @@ async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | No
     return await visit.ask(described)
 
 
-def twins_text(twin_ids: Sequence[str]) -> str:
-    """Returns the first few ids, and how many more there are."""
-    rest = len(twin_ids) - _NAMED_MAX
-    return listing(twin_ids[:_NAMED_MAX]) + (f", and {rest:,} more" if rest > 0 else "")
-
-
 def is_hand_over(view: View, number: int) -> bool:
     """Returns whether a readable approval only hands twins over, and their giver has signed.
 
@@ -96,7 +89,7 @@ def question(view: View, approval: ApprovalDetail) -> str:
     moves, asker = moves_in(approval.operations), member_of(approval.asked.authors[0])
     if {it.receiver for it in moves} != {view.reader.member} or asker == view.reader.member:
         return ""
-    things = twins_text([each.twin_id for each in moves if not each.container])
+    things = some([each.twin_id for each in moves if not each.container])
     if things and is_hand_over(view, approval.number):
         if parts := sum(bool(each.container) for each in moves):
             things += f" with {plural(parts, 'part')}"
@@ -139,14 +132,14 @@ def _alarms(condition: Condition) -> None:
                 _alarm(condition, twin, each, names_twin=is_many)
             if rest := alarms[_ALARMS_UNFOLDED:]:
                 names = listing(sorted({each.name for _, each in rest}))
-                things = twins_text([*dict.fromkeys(twin.twin_id for twin, _ in rest)])
+                things = some([*dict.fromkeys(twin.twin_id for twin, _ in rest)])
                 with elements.details(
                     f"{plural(len(rest), 'more open alarm')}: {names} of {things}"
                 ):
                     for twin, each in rest:
                         _alarm(condition, twin, each, names_twin=True)
             if hidden:
-                text = f"Some open alarms of {twins_text(hidden)} are hidden from you."
+                text = f"Some open alarms of {some(hidden)} are hidden from you."
                 elements.line(f"{text} Ask the owner about them.", "name")
     for warning in inspection.warnings:
         elements.line(warning, "note attention")
@@ -168,7 +161,7 @@ def _alarm(
         cause = conditions.cause(newest, trigger)
         for text in (cause, sentences.custody(newest), sentences.correction(newest)):
             if text:
-                elements.line(capital(wording.without_versions(text)))
+                elements.line(capital(words.without_versions(text)))
 
 
 def add_decisive(condition: Condition) -> None:
@@ -176,10 +169,10 @@ def add_decisive(condition: Condition) -> None:
     _alarms(condition)
     twins = condition.inspection.twins
     if parts := [each.twin_id for each in twins if each.container]:
-        elements.line(f"With it: {twins_text(parts)}.")
+        elements.line(f"With it: {some(parts)}.")
     for twin in twins:
         if twin.parts_left:
-            text = f"{twin.twin_id} contains {twins_text(twin.parts_left)}, which you do not get."
+            text = f"{twin.twin_id} contains {some(twin.parts_left)}, which you do not get."
             elements.line(text, "attention")
         if twin.stays_with:
             text = f"After the sale, {capital(twin.stays_with)} still has {twin.twin_id}."

@@ -9,10 +9,10 @@ from twinledger.mirror.approvals import queries
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, frame
 from twinledger.portal.explorer.acting import forms
-from twinledger.portal.explorer.acting.wording import capital
 from twinledger.portal.explorer.pages.acting import offers
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.label_address import twin_of_label
+from twinledger.proofs.wording.phrases import capital
 
 PATH: Final = "/scan"
 _EXAMINED_MAX: Final = 20
@@ -55,9 +55,7 @@ async def show(visit: Visit) -> None:
     frame.heading("Take over an item", "Scan its label with your camera, or enter it here.")
     with elements.card(classes="stack narrow"):
         if twin_id := text and _twin_id(text):
-            region = Region("the offer", lambda: visit.ask(target, twin_id), draw)
-            await region.reload()
-            visit.follow(region.keep_up)
+            await visit.show(Region("the offer", lambda: visit.ask(target, twin_id), draw))
         elif text:
             advice = "Enter the id that is printed on the item."
             elements.alarm("That is neither an id nor the address on a label.", advice)

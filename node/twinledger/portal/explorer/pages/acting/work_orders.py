@@ -73,8 +73,7 @@ def twin_card(visit: Visit, listed: tuple[list[Order], bool]) -> None:
             for each in orders:
                 entry(visit, each)
             if has_more:
-                with elements.line(classes="entry note"):
-                    elements.link("There are more", ALL)
+                elements.last_link("There are more", ALL)
 
 
 def entry(visit: Visit, order: Order) -> None:
@@ -83,9 +82,8 @@ def entry(visit: Visit, order: Order) -> None:
         sentences.when(order.opened_us)
         with elements.line(classes="grows"):
             elements.text(order.kind, "value")
-            for position, each in enumerate(order.targets):
-                elements.text(", " if position else " for ")
-                elements.twin_link(each)
+            elements.text(" for " if order.targets else "")
+            elements.twin_links(order.targets)
             if order.values:
                 elements.line(order.values)
             with elements.note():
@@ -121,12 +119,12 @@ async def _open_form(visit: Visit, order: Order) -> None:
             f"{title}?",
             actions.if_unchanged(action, order.id, STATUS, mark),
             verb="Close the work order",
-            then=note_fields.finish,
+            then=note_fields.photo.finish,
             details=note.add_details,
         )
 
     title = f"Close the work order for {order.targets[0]}" if order.targets else f"Close {order.id}"
-    with inputs.dialog(visit, title):
+    with forms.dialog(visit, title):
         options = endings(await visit.ask(vocabulary.of_twin, order.id))
         audiences = await visit.ask(notes.audiences_of, order.id)
         with inputs.form(submit):
