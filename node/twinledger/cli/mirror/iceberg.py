@@ -15,14 +15,7 @@ from sqlalchemy import func, select
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import (
-    print_answer,
-    print_json,
-    print_table,
-    spinner,
-    time_text,
-    wants_json,
-)
+from twinledger.cli.shell.output import print_json, print_table, spinner, time_text, wants_json
 from twinledger.files.extras import missing_extra, needing_extra
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.canonical import INT_MAX
@@ -138,9 +131,10 @@ def adopt_lake(connection: Connection, files: Files) -> None:
                 LakeLink.new(files.folder, lake.location).save(files.folder)
             writer.commit_lake(lake_index.Commit(state, after))
             ownership.stamp(store, after)
-    print_answer(
-        {"location": lake.location}, f"{lake.location} is this mirror's. Start the mirror."
-    )
+    if wants_json():
+        print_json({"location": lake.location})
+    else:
+        click.echo(f"{lake.location} is this mirror's. Start the mirror.")
 
 
 def parse_heights(_context: object, _option: object, text: str | None) -> range | None:

@@ -11,11 +11,7 @@ import click
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection, verified_connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import (
-    print_answer,
-    print_warnings,
-    spinner,
-)
+from twinledger.cli.shell.output import print_answer, print_warnings, spinner
 from twinledger.client.internal.connection import transport_of
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError

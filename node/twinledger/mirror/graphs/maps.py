@@ -170,11 +170,8 @@ def draw(view: View, where: Filter = EVERY_TWIN, first: Sequence[str] = ()) -> M
 def of_route(route: Route) -> Map:
     """Returns a map of one twin, with room for its route."""
     points = [each.point for each in route.fixes]
-    dots, models, extent = (
-        {route.twin_id: points[-1]},
-        {route.twin_id: route.model},
-        _extent(points),
-    )
+    dots, models = {route.twin_id: points[-1]}, {route.twin_id: route.model}
+    extent = _extent(points)
     return Map(dots, {}, (), models, (route.source,), extent, False, 0, False, (), None, False, ())
 
 

@@ -31,9 +31,7 @@ from twinledger.mirror.reading.series import arrivals
 from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Rows, clamped, logged_keys
-from twinledger.mirror.reading.sql.old_samples import (
-    Need,
-)
+from twinledger.mirror.reading.sql.old_samples import Need
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.catalogue import describe
 from twinledger.queries.updates import WHOLE_BLOCK, updates_of

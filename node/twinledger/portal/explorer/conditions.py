@@ -7,7 +7,6 @@ from twinledger.mirror.alarms import conditions
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.conditions import Calm, TwinCondition
-from twinledger.mirror.alarms.marks import Mark
 from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind
 from twinledger.mirror.episodes.conditions import is_sampled
 from twinledger.mirror.episodes.tracks import condition_of
@@ -127,15 +126,11 @@ def _is_own(node: Node) -> bool:
 def headline(it: Described) -> str:
     """Returns a few words, such as `Quality: quarantined`, `Alarm: leak` or `Not watched`."""
     condition = it.condition
-    parts = [_mark(it.model, each) for each in condition.marks]
+    parts = [f"{it.model.name(x.key)}: {it.model.value(x.key, x.value)}" for x in condition.marks]
     parts += [_REPORTS[condition.report.kind]] if condition.report else []
     if names := [words.relationship(each.newest.name) for each in condition.alarms]:
         parts.append(f"Alarm: {', '.join(names)}{' and more' * condition.has_more}")
     return " · ".join(map(capital, parts)) or _CALM[condition.calm][0]
-
-
-def _mark(model: Vocabulary, mark: Mark) -> str:
-    return f"{model.name(mark.key)}: {model.value(mark.key, mark.value)}"
 
 
 def cause(alarm: RaisedAlarm, trigger: Trigger) -> str:

@@ -1,5 +1,6 @@
 """The time out of range of a rule's twins in a period, and one twin's episodes."""
 
+from functools import partial
 from typing import Final
 
 from twinledger.ledger.limits import DAY_US
@@ -35,15 +36,11 @@ async def show(visit: Visit) -> None:
     )
 
     async def load() -> tuple[Exposure, Page[Spell] | None]:
-        sums = exposure.time_out_of_range
+        sums = partial(exposure.time_out_of_range, twin_id=twin_id, holding=holding)
         if twin_id is None:
-            return await visit.ask(
-                sums, rule, twin_id=None, limit=_PAGE, after=after, holding=holding, **period
-            ), None
+            return await visit.ask(sums, rule, limit=_PAGE, after=after, **period), None
         return (
-            await visit.ask(
-                sums, rule, twin_id=twin_id, limit=1, after=None, holding=holding, **period
-            ),
+            await visit.ask(sums, rule, limit=1, after=None, **period),
             await visit.ask(exposure.episodes, rule, twin_id, limit=_PAGE, after=after, **period),
         )
 

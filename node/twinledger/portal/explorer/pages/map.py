@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.alarms import silences
@@ -17,7 +17,6 @@ from twinledger.mirror.reading.filtering.filters import Filter, parse_search
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import (
-    atlas,
     claims,
     conditions,
     drawings,
@@ -33,6 +32,7 @@ from twinledger.portal.explorer.charts import Drawing, TimeChart
 from twinledger.portal.explorer.conditions import Described
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.map_canvas import Background, MapCanvas, Reading
+from twinledger.portal.explorer.pages import twin_route
 from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
@@ -347,52 +347,6 @@ def _remarks(plan: Map) -> list[str]:
     return remarks if plan.retired else [*remarks, _RETIRED]
 
 
-def route_card(visit: Visit, twin_id: str) -> Region[Any]:
-    """Adds a card with a twin's position and route, which stays empty if it has none."""
-
-    async def load() -> tuple[Route, Map, Background | None] | None:
-        route = await visit.ask(routes.of_twin, twin_id)
-        if route is None or not (route.source.geographic or route.is_moving):
-            return None
-        await visit.reload_after_loss((twin_id, key) for key in route.source.keys)
-        plan = maps.of_route(route)
-        return route, plan, await visit.ask(map_canvas.background, plan)
-
-    return Region("its position", load, _draw_route)
-
-
-def _draw_route(answer: tuple[Route, Map, Background | None] | None) -> None:
-    if answer is None:
-        return
-    route, plan, land = answer
-    title, name = "Route" if route.is_moving else "Position", words.key(route.source.keys[0])
-    is_plain = route.source.keys[1:] or name.lower() == "position"
-    with elements.card(title, "" if is_plain else f"by its value “{name}”", "route-card"):
-        _whereabouts(route, None)
-        MapCanvas(plan, land, {}).trace(route)
-        with elements.note(_route_caption(route)):
-            elements.link("Open the map", elements.address("/map", {"twin": route.twin_id}))
-
-
-def _whereabouts(route: Route, at_us: int | None) -> None:
-    """Adds `Near Kassel, Germany, 3 Jan 14:00 CET`, if the route has a position by a time."""
-    fixes = [each for each in route.fixes if at_us is None or each.time_us <= at_us]
-    if fixes and route.source.geographic:
-        (time_us, point), text = fixes[-1], words.position(fixes[-1].point)
-        with elements.line():
-            elements.term(capital(text), atlas.coordinates(point), "value")
-            elements.text(f" on {words.moment(time_us)}", "note")
-
-
-def _route_caption(route: Route) -> str:
-    text = "Some positions are missing, or hidden from you. " * route.has_gaps
-    if not route.is_moving:
-        return text
-    (time_us, point), count = route.fixes[0], plural(len(route.fixes), "position")
-    start = f" ({words.position(point)})" if route.source.geographic else ""
-    return f"{'The last ' * route.is_cut}{count} since {words.moment(time_us)}{start}. {text}"
-
-
 class _Chosen(NamedTuple):
     twin: TwinDetail
     condition: Described
@@ -476,8 +430,8 @@ class _TwinCard:
             conditions.mark(condition)
         elements.note(" ".join([*conditions.causes(condition), conditions.holder(condition)]))
         if route:
-            _whereabouts(route, self._slider.at_us)
-            elements.note(_route_caption(route))
+            twin_route.whereabouts(route, self._slider.at_us)
+            elements.note(twin_route.caption(route))
         if value is None and twin.private_series:
             elements.note("It has private readings, but no number that you can see.")
             elements.warnings([*filter(None, (it.doubt(None) for it in twin.private_series))][:1])

@@ -32,7 +32,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, frame, words
 from twinledger.portal.explorer.acting import advice, wording
 from twinledger.portal.explorer.acting.confirmation import confirm
-from twinledger.portal.explorer.elements import Tag, Tone
+from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.signing.actions import agreements
@@ -185,8 +185,7 @@ def further_meaning(detail: ProposalDetail) -> list[str]:
 
 
 def _status(detail: ProposalDetail) -> None:
-    tone: Tone = "attention" if detail.status == "open" else ""
-    elements.badge(detail.status, tone)
+    elements.badge(detail.status, "attention" if detail.status == "open" else "")
 
 
 async def show_proposals(visit: Visit) -> None:

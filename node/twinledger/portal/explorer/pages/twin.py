@@ -35,9 +35,9 @@ from twinledger.portal.explorer.pages import (
     twin_cards,
     twin_contents,
     twin_predictions,
+    twin_route,
 )
 from twinledger.portal.explorer.pages.acting import alarms, approvals, binding, custody, work_orders
-from twinledger.portal.explorer.pages.map import route_card
 from twinledger.portal.explorer.pages.twin_charts import ValueChart
 from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
@@ -214,7 +214,7 @@ class _TwinPage:
                 history_card.move(wide)
             with narrow:
                 self.notices.append(custody.Card(visit, self._id).region)
-                self.notices.append(route_card(visit, self._id))
+                self.notices.append(twin_route.card(visit, self._id))
                 _proofs_card(visit, newest)
                 self.notices.append(binding.card(visit, self._id))
                 self._around = Region("its surroundings", self._load_around, self._draw_around)

@@ -99,13 +99,8 @@ def _value_row(
     key = value.key
     private = next((each for each in twin.private_series if each.key == key), None)
     with cell():
-        if words.has_chart(value.value) and key not in charted:
-            elements.link(model.name(key), visit.address(chart=key), title="Show its chart")
-        else:
-            elements.text(model.name(key))
-        if private:
-            twin_contents.lock()
-        _technical_name(model, key)
+        has_link = words.has_chart(value.value) and key not in charted
+        _name(model, key, visit.address(chart=key) * has_link, is_private=private is not None)
     with cell(), _beside_button(add_button, key):
         _value(model, key, value.value, value.unit)
         wanted = desired.get(value.path) if key.startswith("reported/") else None
@@ -123,9 +118,7 @@ def _value_row(
 def _series_row(cell: Callable[[], Tag], model: Vocabulary, series: PrivateSummary) -> None:
     """Adds a private series of which the user gets no last sample."""
     with cell():
-        elements.text(model.name(series.key))
-        twin_contents.lock()
-        _technical_name(model, series.key)
+        _name(model, series.key, is_private=True)
     with cell():
         elements.text(twin_contents.absence(series), "quiet")
     with cell(), elements.line():
@@ -141,9 +134,7 @@ def _private_row(
     add_button: Callable[[str], None],
 ) -> None:
     with cell():
-        elements.text(model.name(detail.record.path))
-        twin_contents.lock()
-        _technical_name(model, detail.record.path)
+        _name(model, detail.record.path, is_private=True)
     with cell(), _beside_button(add_button, detail.record.path):
         if detail.refusal:
             twin_contents.refusal(detail)
@@ -166,8 +157,14 @@ def _beside_button(add_button: Callable[[str], None], key: str) -> Iterator[None
         add_button(key)
 
 
-def _technical_name(model: Vocabulary, key: str) -> None:
-    """Adds the name that searches, rules and programs use, below a display name."""
+def _name(model: Vocabulary, key: str, chart: str = "", *, is_private: bool) -> None:
+    """Adds a value's name, and below it the one that searches, rules and programs use."""
+    if chart:
+        elements.link(model.name(key), chart, title="Show its chart")
+    else:
+        elements.text(model.name(key))
+    if is_private:
+        twin_contents.lock()
     if model.name(key) != words.key(key):
         elements.note(words.key(key))
 

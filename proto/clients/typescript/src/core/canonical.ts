@@ -60,6 +60,11 @@ export type CanonicalValue =
   | CanonicalMap;
 export type CanonicalMap = Map<string, CanonicalValue>;
 
+/** Returns whether a value is an int or a double. */
+export function isNumber(value: CanonicalValue | undefined): value is number | bigint {
+  return typeof value === "number" || typeof value === "bigint";
+}
+
 // The first byte of an encoding.
 const NULL = 0;
 const FALSE = 1;

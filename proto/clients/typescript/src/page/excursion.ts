@@ -1,8 +1,8 @@
 /** Derives the chart of the evidence for an alarm: its readings, limits, legs and excursions. */
 
 import { natural } from "../core/bytes.js";
+import { isNumber } from "../core/canonical.js";
 import type { Sample } from "../verify/claims/totals.js";
-import { isNumber } from "../verify/excursions/clause.js";
 import { type CheckedExcursion, leading } from "../verify/excursions/result.js";
 import { say } from "../wording/catalogue.js";
 import { minutes } from "../wording/clauses.js";

@@ -1,7 +1,7 @@
 /** Derives the timeline and the series of a twin from its verified updates. */
 
 import { equal, natural } from "../core/bytes.js";
-import { type CanonicalValue, encode } from "../core/canonical.js";
+import { type CanonicalValue, encode, isNumber } from "../core/canonical.js";
 import { attempt } from "../core/errors.js";
 import { fromWire } from "../core/values.js";
 import { type Operation, type PropertyChange, Section } from "../v1/operation_pb.js";
@@ -15,7 +15,7 @@ import { say, sentences } from "../wording/catalogue.js";
 import { describeOperation } from "../wording/operations.js";
 import { plural, value } from "../wording/phrases.js";
 import { companiesOf, dateOf, type Entry, type OverTime } from "./report.js";
-import { datesOf, isNumber, ofPoints, type Point, RARE } from "./series.js";
+import { datesOf, ofPoints, type Point, RARE } from "./series.js";
 
 const NOT_IN_THE_FILE = "whose content is not in this file: perhaps alarms or corrections.";
 const KINDS: Partial<Record<Operation["kind"]["case"] & string, Entry["kind"]>> = {

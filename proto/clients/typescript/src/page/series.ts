@@ -1,6 +1,6 @@
 /** Turns verified values and totals into series of a size that a chart can draw. */
 
-import type { CanonicalValue } from "../core/canonical.js";
+import { type CanonicalValue, isNumber } from "../core/canonical.js";
 import type { Totals } from "../verify/result.js";
 import { type CheckedSeries, countedTotals } from "../verify/series/result.js";
 import { say } from "../wording/catalogue.js";
@@ -91,8 +91,4 @@ export function datesOf(areStated: readonly boolean[]): string {
   if (!areStated.includes(false)) date = stated;
   if (!areStated.includes(true)) date = recorded;
   return `Each dot is one value that was written, at ${date}.`;
-}
-
-export function isNumber(content: CanonicalValue | undefined): content is number | bigint {
-  return typeof content === "number" || typeof content === "bigint";
 }

@@ -6,7 +6,7 @@
  */
 
 import { compare, natural, utf8 } from "../../core/bytes.js";
-import type { CanonicalValue } from "../../core/canonical.js";
+import { type CanonicalValue, isNumber } from "../../core/canonical.js";
 import { fail } from "../../core/errors.js";
 import { fromWire } from "../../core/values.js";
 import type { Expression, When } from "../../v1/rule_pb.js";
@@ -119,10 +119,6 @@ function isSimpleNode({ name, content, arguments: operands }: Node): boolean {
   if (!ORDERS.has(name) && name !== "==" && name !== "!=") return [...JOINS, "read"].includes(name);
   const series = pathsOf(operands).filter((it) => it.startsWith(SERIES));
   return operands.every((it) => LEAVES.includes(it.name)) && series.length <= 1;
-}
-
-export function isNumber(value: Operand): value is number | bigint {
-  return typeof value === "number" || typeof value === "bigint";
 }
 
 /** Returns whether a constant or a property is of a type that verifiers compare. */

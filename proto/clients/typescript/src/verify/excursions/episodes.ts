@@ -5,9 +5,10 @@
  */
 
 import { natural } from "../../core/bytes.js";
+import { isNumber } from "../../core/canonical.js";
 import type { Sample } from "../claims/totals.js";
 import { runs } from "../series/tally.js";
-import { type Clause, isNumber, type Judge } from "./clause.js";
+import type { Clause, Judge } from "./clause.js";
 import type { Episode, Figures, Leg, Share } from "./result.js";
 
 /** A longer time between two readings is a gap, as is one with a null in it. */

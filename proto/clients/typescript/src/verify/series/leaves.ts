@@ -1,7 +1,7 @@
 /** The leaves of segments and seals, their notes, and the excerpts that prove them. */
 
 import { concat, dataView, equal, natural, utf8 } from "../../core/bytes.js";
-import { type CanonicalValue, decode, encode } from "../../core/canonical.js";
+import { type CanonicalValue, decode, encode, isNumber } from "../../core/canonical.js";
 import { attempt, catching, fail } from "../../core/errors.js";
 import { domainHash, leafHash, nodeHash } from "../../core/hashes.js";
 import { VALUES_MAX } from "../bundle.js";
@@ -32,10 +32,6 @@ export type Figures = Omit<Totals, "fromUs" | "toUs">;
 /** Returns what `read` does, unless it throws or returns nothing. */
 function wellFormed<T>(fault: string, read: () => T | false): T {
   return attempt(read) || fail("BAD_SEGMENT", fault);
-}
-
-function isNumber(it: CanonicalValue | undefined): it is number | bigint {
-  return typeof it === "number" || typeof it === "bigint";
 }
 
 export function figuresOf(values: readonly CanonicalValue[], notes: number): Figures {
