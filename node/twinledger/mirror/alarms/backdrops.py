@@ -18,9 +18,8 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
-from twinledger.mirror.graphs.coordinates import number_in
 from twinledger.mirror.reading import custody, rules, twins
-from twinledger.mirror.reading.answers import Chart, Page
+from twinledger.mirror.reading.answers import Chart, Page, number_in
 from twinledger.mirror.reading.custody import Holder, Tenure
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.sql.periods import Period

@@ -14,7 +14,7 @@ from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX, is_in_degre
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.graphs.layout import Point
 from twinledger.mirror.reading import twins
-from twinledger.mirror.reading.answers import Quantity
+from twinledger.mirror.reading.answers import Quantity, number_in
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.view import View
 
@@ -134,8 +134,3 @@ def _point(x: CanonicalValue, y: CanonicalValue, geographic: bool) -> Point | No
         return None
     x_max, y_max = (LONGITUDE_MAX, LATITUDE_MAX) if geographic else (_FARTHEST, _FARTHEST)
     return (first, second) if abs(first) <= x_max and abs(second) <= y_max else None
-
-
-def number_in(value: CanonicalValue) -> float | None:
-    """Returns an int or a double as a float, and None for any other value."""
-    return float(value) if type(value) is int or type(value) is float else None

@@ -20,7 +20,7 @@ from twinledger.mirror.graphs.layout import Link, Point
 from twinledger.mirror.graphs.loading import Direction, Search
 from twinledger.mirror.graphs.routes import Route
 from twinledger.mirror.reading import facets, twins, warnings
-from twinledger.mirror.reading.answers import Quantity, Span
+from twinledger.mirror.reading.answers import Quantity, Span, number_in
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql.private import gaps
@@ -271,7 +271,7 @@ def _measured(
     values, result = twins.values_at(view, key, time_us=time_us, twin_ids=twin_ids), {}
     by_twin = view.once(("eras", key, *values), lambda: units.eras_by_twin(view, [*values], key))
     for twin, each in values.items():
-        if (number := coordinates.number_in(each.value)) is not None:
+        if (number := number_in(each.value)) is not None:
             eras = by_twin.get(twin) or units.eras_of(view, twin, key)
             result[twin] = number, units.unit_at(eras, each.version, each.segment_height)
     return result

@@ -36,6 +36,11 @@ def sparse_json(record: Any, **extra: Any) -> Any:
     return record_to_json(record, without=empty, **extra)
 
 
+def number_in(value: CanonicalValue) -> float | None:
+    """Returns an int or a double as a float, and None for any other value."""
+    return float(value) if type(value) is int or type(value) is float else None
+
+
 def is_series(key: str) -> bool:
     """Returns whether a key names a series."""
     return key.startswith(SERIES_PREFIX)
