@@ -388,7 +388,7 @@ def test_a_view_with_chosen_columns_is_saved_linked_and_deleted(site, page):
     headings = ["Twin", "Condition", "Who has it", "power"]
     page.get_by_label("Name of this view").fill(MARKUP[:60])
     page.get_by_role("button", name="Save", exact=True).click()
-    expect(page).to_have_url(re.compile("view="))
+    expect(page.get_by_role("heading", level=1)).to_have_text(MARKUP[:60])  # it has opened
     link = page.url.removeprefix(site.mirror.url)
 
     site.open(page, "/twins")

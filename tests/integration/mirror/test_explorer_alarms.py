@@ -51,7 +51,7 @@ PAGES = {
     "/alarms?name=wram": "No event that you may read is named",
     "/twins/lot": "Finished: 2 of 3, 1 refused",
     "/twins/lot?at=now": "True since",
-    "/twins/part-3": "now, whatever time the slider shows",
+    "/twins/part-3": "Alarm: noise",
     "/alarms?twin=lot&name=warm&show=dismissed": "No dismissed alarm",
     "/rules/utility/warm/episodes": "The condition of utility/warm held for 2 minutes.",
     "/rules/utility/warm/episodes?twin=lot": "9.5",
