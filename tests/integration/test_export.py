@@ -356,7 +356,7 @@ def test_the_command_says_what_it_wrote_and_left_out(world: World, tmp_path: Pat
     text = run(world, tmp_path, path := tmp_path / "site.zip", *options).stdout
     assert f"Wrote {path}: 2 models, 4 twins, 2 relationships\n" in text
     assert "  samples: 7 (add --samples to export them)" in text
-    assert "  rules that act by themselves: 1 " in text
+    assert "  rules: 1 " in text
     assert "Authors and proofs stay with the old chain." in text
     again = run(world, tmp_path, path)
     assert (again.exit_code, "add --force" in again.stderr) == (1, True)

@@ -134,7 +134,7 @@ def list_approvals(closed: bool, limit: int, before: int | None, connection: Con
 def _row(each: Approval, outdated: Mapping[int, bool]) -> tuple[object, ...]:
     status = "WAITS FOR YOU" if each.waits_for_me else each.status
     approved = sum(seat.answer is not None and seat.answer.approves for seat in each.seats)
-    change = without_escapes(describe(each.operations[0], done=False))
+    change = without_escapes(describe(each.operations[0], done=False, plain=True))
     more = f" (and {len(each.operations) - 1} more)" if len(each.operations) > 1 else ""
     return (
         each.number,

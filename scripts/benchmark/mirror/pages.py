@@ -37,7 +37,7 @@ def measure(setting: Setting) -> Iterator[Figure]:
     size = setting.scaled(100_000)
     story = Story("Fleet", ("maker",), partial(fill, size), preview=3)
     with played(story, setting.folder / "devnet", short=False, explore=True) as (devnet, _):
-        yield from visits(devnet.mirror.url(), size)
+        yield from visits(devnet.mirror.wait(_PATIENCE_MS / 1_000, caught_up=True), size)
 
 
 async def fill(size: int, stage: Stage) -> Ending:
@@ -48,7 +48,8 @@ async def fill(size: int, stage: Stage) -> Ending:
     for first in range(0, size, _BATCH):
         changes = []
         for number in range(first, min(size, first + _BATCH)):
-            name, values = f"box-{number:06}", {"lot": f"L{number // 50}", "weight": number % 90}
+            name = f"box-{number:06}"
+            values: dict[str, str | int] = {"lot": f"L{number // 50}", "weight": number % 90}
             reading = {"temperature": [(time.time_ns() // 1000, 5 if number % 100 else 12)]}
             values |= {"product": "Insulin", "quality": "good"}
             changes.append(operations.create_twin(name, model="Container", set=values))

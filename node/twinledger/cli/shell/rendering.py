@@ -162,7 +162,7 @@ def _operation_text(operation: Operation, full: bool) -> str:
     if fields["operation"] is None:
         return "(not disclosed)"
     if fields["operation"] not in _TERSE:
-        return without_escapes(catalogue.describe(operation, done=False))
+        return without_escapes(catalogue.describe(operation, done=False, plain=True))
     related = [relationship_name(fields["name"])] if "name" in fields else []
     related += [twin_name(fields[name]) for name in ("target", "successor") if name in fields]
     changes = [_change_text(change, full) for change in fields.get("changes", [])]

@@ -201,7 +201,10 @@ def _is_hidden(view: View, twin: TwinRecord, watching: Iterable[Condition]) -> b
     denied = view.visibility.access(twin).policy.paths_with(Effect.REVOKE)
     paths = [EVENTS, *(it for it in denied if it.startswith(f"{EVENTS}/"))]
     paths += [key for it in watching for key in marks.keys_of(it.rule)]
-    return not all(view.visibility.reads(twin.twin_id, it) for it in paths)
+    if not all(view.visibility.reads(twin.twin_id, it) for it in paths):
+        return True
+    earlier = marks.possible_keys(view, twin.twin_id)
+    return not all(view.visibility.reads(twin.twin_id, it) for it in earlier)
 
 
 def _reads(view: View, twin: TwinRecord, version: str) -> bool:

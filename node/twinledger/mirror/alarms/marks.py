@@ -17,9 +17,11 @@ from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules.definitions import ALARMS, Definition
+from twinledger.twins.rules.records import version_name
 
 _PROPERTY: Final = schema.properties.c
 _REPORTED: Final = "reported/"
+_VERSIONS_MAX: Final = 50
 KEY: Final = _REPORTED + _PROPERTY.path
 
 
@@ -41,7 +43,11 @@ def keys_of(rule: Definition) -> set[str]:
 
 def is_mark(view: View, version: str, key: str) -> bool:
     """Returns whether a value that a rule's version has written is a mark."""
-    return key in view.once((keys_of, version), lambda: keys_of(definitions(view)(version)))
+    return key in _keys_of_version(view, version)
+
+
+def _keys_of_version(view: View, version: str) -> set[str]:
+    return view.once((keys_of, version), lambda: keys_of(definitions(view)(version)))
 
 
 def candidates() -> Select[Any]:
@@ -51,6 +57,15 @@ def candidates() -> Select[Any]:
     rules = rules.where(version.text.contains("raise "), version.text.contains("set "))
     query = select(_PROPERTY.twin_id, _PROPERTY.authors, KEY.label("key"))
     return query.where(_PROPERTY.authors.in_(rules), _PROPERTY.section + "/" == _REPORTED)
+
+
+def possible_keys(view: View, twin_id: str) -> set[str]:
+    """Returns the keys that any version sets of the rules that have raised a twin's alarms."""
+    version = schema.rule_versions.c
+    raisers = select(schema.alarm_counts.c.rule).filter_by(twin_id=twin_id)
+    query = select(version.rule, version.version).where(version.rule.in_(raisers))
+    rows = view.rows(query.order_by(version.height.desc()).limit(_VERSIONS_MAX))
+    return {key for it in rows for key in _keys_of_version(view, version_name(*it))}
 
 
 def of_twins(view: View, twin_ids: Sequence[str]) -> dict[str, list[Mark]]:

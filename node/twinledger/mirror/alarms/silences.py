@@ -81,6 +81,8 @@ class _Span(NamedTuple):
     def stale_us(self) -> int:
         length_us = self.latest_us - self.earliest_us
         interval_us = length_us // (self.samples - 1) if self.samples > 1 else DAY_US
+        if self.samples < _MISSED_READINGS:  # too few for a rhythm, as of a door that opened once
+            interval_us = max(interval_us, DAY_US // _MISSED_READINGS)
         return self.latest_us + max(_MISSED_READINGS * min(interval_us, _INTERVAL_US_MAX), HOUR_US)
 
 
@@ -97,20 +99,24 @@ def of_twin(view: View, twin: TwinRecord) -> Silence | None:
     """Returns a watched value that is missing or stale; if none is watched, the last if stale."""
     if twin.retired:
         return None
-    inputs = sorted(
-        {it for rule in watching(view, twin).values() for it in _inputs(view, twin, rule)}
-    )
-    silent = (_silence(view, *it) for it in inputs[:_INPUTS_MAX])
-    if (silence := next(filter(None, silent), None)) or any(is_series(it[1]) for it in inputs):
-        return silence
+    rules = watching(view, twin).values()
+    needed = {it for rule in rules for it in _inputs(view, twin, {*rule.paths} - _optional(rule))}
+    inputs = sorted({it for rule in rules for it in _inputs(view, twin, rule.paths)})[:_INPUTS_MAX]
+    series = [it for it in inputs if is_series(it[1])]
+    silent = {it: silence for it in inputs if (silence := _silence(view, *it))}
+    is_blind = all(it in silent for it in series)
+    for it, silence in silent.items():  # an optional value may be missing, but not stale
+        if it in needed or silence.since_us is not None or (is_blind and it in series):
+            return silence
+    if series:
+        return None
     last = max(_spans(view, twin.twin_id, []), key=lambda it: it.stale_us, default=None)
     return Silence(*last[:2], last.latest_us) if last and _is_stale(view, last) else None
 
 
-def _inputs(view: View, twin: TwinRecord, rule: Condition) -> Iterator[tuple[str, str]]:
-    """Yields the twins and paths without which a rule is blind, as far as they may be read."""
-    optional = {*rule.silent, *_tested(rule.node)}
-    for path in (it for it in rule.paths if it not in optional):
+def _inputs(view: View, twin: TwinRecord, paths: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yields the twins and paths that a rule's paths stand for, as far as they may be read."""
+    for path in paths:
         pairs = [(str(twin.twin_id), path)]
         if path.startswith(RELATED):
             name, rest = related_path(path)
@@ -126,10 +132,14 @@ def _inputs(view: View, twin: TwinRecord, rule: Condition) -> Iterator[tuple[str
         yield from (it for it in pairs if view.visibility.reads(TwinId(it[0]), it[1]))
 
 
+def _optional(rule: Condition) -> set[str]:
+    return {*rule.silent, *_tested(rule.node)}
+
+
 def _tested(node: Node) -> Iterator[str]:
-    """Yields the paths of which an expression asks whether they exist."""
-    if node.name == "has":
-        yield from node.paths
+    """Yields the paths in `has(...)`, and the properties in tests such as `fault == true`."""
+    if node.name in ("has", "=="):
+        yield from (it for it in node.paths if node.name == "has" or not is_series(it))
     for argument in node.arguments:
         yield from _tested(argument)
 

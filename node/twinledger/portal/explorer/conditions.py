@@ -172,6 +172,9 @@ def status(alarm: RaisedAlarm, without: str = "") -> str:
 def _alarm_cause(it: Described, group: AlarmGroup) -> str:
     alarm = group.current
     text = cause(alarm, it.triggers.get(alarm.rule or "", Trigger()))
+    present = it.condition.leg and it.condition.leg.member
+    if any(each.member != present for each in alarm.custodians):
+        text += f" {capital(alarm_sentences.custody(alarm))}"
     return text if group.count == 1 else f"{text} {group.count:,} such alarms are open."
 
 
@@ -186,7 +189,7 @@ def causes(it: Described, *, of_alarms: bool = True) -> Iterator[str]:
         when, name = words.moment(mark.time_us), it.model.name(mark.key)
         yield f"A rule set {name} on {when}. It stays so until somebody changes it."
     if report := condition.report:
-        reason = f": “{report.reason}”" if report.reason else "."
+        reason = f": “{report.reason}”." if report.reason else "."
         yield f"Its owner reported that on {words.moment(report.origin.block_time_us)}{reason}"
     if silence := condition.silence:
         since = "yet" if silence.since_us is None else f"since {words.moment(silence.since_us)}"
@@ -211,7 +214,7 @@ def next_step(it: Described) -> str:
     if any(each and each.holds for each in (*alarms, condition.closed)):
         return f"have {member} check it now."
     if condition.report:
-        return f"find it with {member}, or take it over."
+        return f"ask {member} where it is."
     steps = ["close the alarm"] * bool(alarms)
     steps += [f"change {it.model.name(each.key)}" for each in condition.marks[:1]]
     return f"inspect it; if it is in order, {' and '.join(steps)}." if steps else ""
@@ -227,13 +230,6 @@ def mark(it: Described) -> Tag:
     return Tag("span", "state", headline(it), data_state=_state(it), title=title)
 
 
-def _earlier_holders(condition: TwinCondition) -> Iterator[str]:
-    """Yields who had it during its newest alarm, unless that is who has it now."""
-    for alarm in (each.current for each in condition.alarms[:1]):
-        if any(not condition.leg or x.member != condition.leg.member for x in alarm.custodians):
-            yield capital(alarm_sentences.custody(alarm))
-
-
 def entry(it: Described) -> None:
     """Adds a troubled twin to a list."""
     twin_id = it.condition.twin_id
@@ -245,8 +241,7 @@ def entry(it: Described) -> None:
                 mark(it)
             for each in causes(it):
                 elements.line(each)
-            holders = " ".join([*_earlier_holders(it.condition), holder(it)])
-            elements.note(f"{holders} Next: {next_step(it)}")
+            elements.note(f"{holder(it)} Next: {next_step(it)}")
         address, label = elements.address(f"/twins/{twin_id}"), "Open"
         elements.link(label, address, "button", aria_label=f"{label}: {twin_id}")
 

@@ -42,16 +42,17 @@ def complete(name: str, choices: Iterable[Any]) -> None:
     invariant(not missing, f"the template {name} has no words for {', '.join(missing)}")
 
 
-def describe(operation: Operation | None, done: bool) -> str:
+def describe(operation: Operation | None, done: bool, *, plain: bool = False) -> str:
     """Returns the words that follow an operation's authors, such as `set pump-7's flow to 13.0`.
 
     The operation may be hostile. Unless it is `done`, verbs are infinitives, to follow `asked to`.
+    The `plain` words are for screens; the others go into JSON, and stay as they were released.
     """
     operation = operation or Operation()
     try:
         _check_known(operation)
         kind = functions.choice(operation, "kind")
-        words = say("operation_words", kind["key"], kind["content"], done)
+        words = say("operation_words", kind["key"], kind["content"], done, plain)
     except LedgerError:
         words = say("unreadable", done)
     is_vote = not done and operation.WhichOneof("kind") in ("propose", "vote")

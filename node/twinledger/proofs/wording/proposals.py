@@ -32,7 +32,7 @@ _TIME_UNITS: Final = {
     "millisecond": 1_000,
 }
 _NEWS: Final = {
-    2: "It adds corrections of samples, approvals, rights for fleets, updates that refuse"
+    2: "It adds corrections of samples, approvals, access rules for fleets, updates that refuse"
     " late values, properties of relationships, reasons for proposals and the role delegate.",
     3: "It adds private series and daily allowances. It is a preview: a later release may execute"
     " it differently, and then cannot open this ledger. A mirror of release 1.1.0 stops once either"
@@ -194,7 +194,7 @@ _SETTINGS: Final[dict[str, tuple[str, Callable[[int], str]]]] = {
     "max_path_depth": ("The limit of segments in a property's path", _COUNT),
     "max_properties": ("The limit of properties of a twin", _COUNT),
     "max_relationships": ("The limit of a twin's links, and of each member's links to it,", _COUNT),
-    "max_policy_rules": ("The limit of rights and sign-off parties of a twin", _COUNT),
+    "max_policy_rules": ("The limit of access rules and sign-off parties of a twin", _COUNT),
     "max_requests_per_s": ("The limit of requests a second by one identity at one node", _COUNT),
     "max_block_bytes": ("The size limit of a block", _size),
     "max_block_transactions": ("The limit of transactions in a block", _COUNT),

@@ -265,3 +265,26 @@ def test_the_list_puts_a_silent_twin_behind_the_troubled_ones(public):
     public.run(op.create_twin("a"), op.create_twin("z"), op.raise_event("z", "leak"))
     query = twin_table.Query([], twin_table.BY_CONDITION, [], False, None)
     assert [it.id for it in ask(public, twin_table.load, query).page.items] == ["z", "box", "a"]
+
+
+def test_a_series_whose_presence_a_rule_tests_must_still_have_recent_readings(public):
+    public.adopt("when has(telemetry.heat) && telemetry.heat > 8 then raise warm")
+    public.send(RECENT, series="speed")
+    assert condition(public).calm is Calm.EMPTY
+    public.send([(0, 4.0), (10, 4.0)])
+    assert condition(public).silence == ("box", "telemetry/heat", at(10))
+
+
+def test_a_door_that_opened_once_and_a_fault_that_was_never_set_are_no_silence(public):
+    public.adopt("when telemetry.door == true || reported.fault == true then raise open")
+    public.send([(NOW - 181, False), (NOW - 180, False)], series="door")
+    assert condition(public).calm is Calm.CLEAR
+
+
+def test_the_mark_of_a_replaced_version_is_still_said_to_be_hidden(public):
+    public.adopt(QUARANTINE)
+    public.send(spell(NOW - 30, 20))
+    public.run(op.close_alarm("box", "warm", condition(public).alarms[0].newest.version))
+    public.adopt(version=2)
+    let_guest_read(public, "event", "telemetry")
+    assert condition(public, identity=GUEST).calm is Calm.HIDDEN

@@ -21,7 +21,7 @@ from twinledger.mirror.reading import details, facets, history, twins
 from twinledger.mirror.reading.answers import Span
 from twinledger.mirror.reading.series import past_values, samples
 from twinledger.mirror.reading.view import Budget, View
-from twinledger.portal.explorer.pages.twins import _listing
+from twinledger.portal.explorer.pages import twin_table
 
 LARGE = "x" * 2_000
 BEFORE_DELETION = 3
@@ -123,7 +123,7 @@ def test_an_answer_with_too_many_items_is_refused_however_small_its_values(tight
 
 
 def test_no_number_of_items_spoils_the_list_of_the_explorer(tight):
-    page = _listing(tight(), [], "id", ["a"], None).page
+    page = twin_table.load(tight(), twin_table.Query([], "id", ["a"], True, None)).page
     assert [each.id for each in page.items if "a" in each.values] == ["full", "other", "plain"]
 
 

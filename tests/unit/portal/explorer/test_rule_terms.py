@@ -10,7 +10,7 @@ from twinledger.proofs.wording.catalogue import describe
 def test_a_rule_writes_despite_a_denial_only_while_it_applies():
     version = SimpleNamespace(kind="check", parties=(), writes_without_grant=True)
     assert gist(version, ("", "It acts.")) == (
-        "It acts. You can end it alone. While it applies, no denial stops its writes."
+        "It acts. You can end it alone. While it applies, you cannot block its changes."
     )
     sale = operations.transfer_twin("box", "polar", rules=["maker/cold@1"], grant_writes=True)
-    assert describe(sale, done=False).endswith("no denial stops while the rule applies")
+    assert describe(sale, done=False).endswith("nobody can block while the rule applies")

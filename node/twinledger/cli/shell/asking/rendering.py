@@ -34,7 +34,7 @@ def party_text(parties: Sequence[str], required: int) -> str:
 def print_operations(operations: Sequence[Operation], *, full: bool) -> None:
     """Prints each operation in words. Words shorten long values, so `full` adds all its fields."""
     for each in operations:
-        click.echo(f"  - {describe(each, done=False)}")
+        click.echo(f"  - {describe(each, done=False, plain=True)}")
         # The words leave out a rule's text and a key, and nobody should sign those unseen.
         if each.HasField("add_rule"):
             for line in print_rule(each.add_rule.definition).splitlines():

@@ -32,7 +32,9 @@ _PREVIEW: Final = """setTimeout(() => {
 def button(visit: Visit, alarm: RaisedAlarm) -> Tag:
     """Adds the button that opens `close_alarm_form`."""
     label = f"Close {alarm.name} of {alarm.twin_id}"
-    return elements.button("Close…", partial(close_alarm_form, visit, alarm), aria_label=label)
+    return elements.button(
+        "Close the alarm…", partial(close_alarm_form, visit, alarm), aria_label=label
+    )
 
 
 async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:

@@ -44,7 +44,7 @@ def gist(version: RuleVersion, explanation: tuple[str, ...]) -> str:
         sentences.append(f"Ending it{protected} needs {parties}'s consent.")
     else:
         sentences.append("You can end it alone.")
-    sentences += ["While it applies, no denial stops its writes."] * version.writes_without_grant
+    sentences += ["While it applies, you cannot block its changes."] * version.writes_without_grant
     return " ".join(sentences)
 
 

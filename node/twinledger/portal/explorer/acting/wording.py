@@ -82,7 +82,7 @@ def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Ite
     """
     kind = operation.WhichOneof("kind") or ""
     if operation_json(operation) is None or not kind:
-        yield Row(f"{capital(describe(operation, done=False))}.")
+        yield Row(f"{capital(describe(operation, done=False, plain=True))}.")
         return
     if kind == "ask_approval":
         yield from _asking(operation, models, within)
@@ -91,7 +91,7 @@ def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Ite
     twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
     model = models.get(twin_id, PLAIN)
     lead = f"change {phrases.name(message.twin_id)}" if kind == "update_twin" else ""
-    sentence = lead + describe(_bare(operation, kind, model), done=False)
+    sentence = lead + describe(_bare(operation, kind, model), done=False, plain=True)
     if kind == "close_alarm":
         alarm = f"{phrases.name(message.name)} of {phrases.name(message.twin_id)}"
         sentence = f"close the alarm {alarm}, and earlier ones of that name"

@@ -106,7 +106,7 @@ def _silent(twin_ids: list[str]) -> None:
     with elements.line(classes="entry"), elements.line():
         elements.Tag("span", "state", "No recent readings from ", data_state="stale")
         elements.twin_links(twin_ids[:_SILENT_NAMED])
-        elements.text(" and others." if twin_ids[_SILENT_NAMED:] else ".")
+        elements.text(f"{' and others' * bool(twin_ids[_SILENT_NAMED:])}. Next: check the devices.")
 
 
 def _figures(answer: tuple[overview.Overview, str]) -> None:

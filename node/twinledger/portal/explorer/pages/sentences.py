@@ -20,6 +20,7 @@ from twinledger.portal.explorer.pages import corrected, twin_contents
 from twinledger.portal.explorer.updates import Changes, Readings, Update
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.proofs.wording.catalogue import describe
 
 _EFFECTS_MAX: Final = 4
 _SENTENCE_MAX: Final = 240
@@ -110,7 +111,10 @@ def _sentence(listed: Update, *, named: bool) -> tuple[str, bool]:
         effects = [(f"{listed.words.name(path)} set to a private value", "")]
     credited = bool(effects)
     if not effects:  # the ledger's own sentence, whose subject is the author and not the twin
-        sentence = shortened(listed.entry.sentence, _SENTENCE_MAX)
+        plain = change.kind and describe(change.operation, done=True, plain=True)
+        sentence = shortened(plain or listed.entry.sentence, _SENTENCE_MAX)
+        if change.kind == "transfer_twin":
+            sentence = words.without_versions(sentence)
         effects = [(f"{words.authors(change.origin.authors) or 'Somebody'} {sentence}", "")]
     if len(effects) > _EFFECTS_MAX:
         effects[_EFFECTS_MAX:] = [(f"and {len(effects) - _EFFECTS_MAX:,} more", "")]

@@ -25,5 +25,5 @@ function read(operation: Operation, done: boolean): string {
   const known = toBinary(OperationSchema, operation, { writeUnknownFields: false });
   if (known.length !== toBinary(OperationSchema, operation).length) fail("UNKNOWN_FIELD");
   const { key, content } = choice(operation, "kind");
-  return say("operation_words", key, content, done);
+  return say("operation_words", key, content, done, false);
 }

@@ -196,7 +196,7 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             if alarm.explanation:
                 elements.line(words.without_versions(alarm.explanation))
             _episode(alarm, listed.triggers.get((alarm.twin_id, alarm.rule or ""), Trigger()))
-            _holders(alarm, listed.custodians.get(alarm.twin_id) if names_twin else None)
+            _holders(alarm, listed.custodians.get(alarm.twin_id), names_present=names_twin)
             _source(group)
             correction = listed.corrections.get((alarm.twin_id, alarm.version))
             if correction := alarm_sentences.correction(alarm) or correction:
@@ -223,10 +223,11 @@ def _episode(alarm: RaisedAlarm, trigger: Trigger) -> None:
         elements.line(capital(f"{why}on {words.moment(alarm.time_us)}{conditions.status(alarm)}."))
 
 
-def _holders(alarm: RaisedAlarm, present: str | None) -> None:
+def _holders(alarm: RaisedAlarm, present: str | None, *, names_present: bool) -> None:
     is_unmoved = {each.member for each in alarm.custodians} == {present}
     then = "" if is_unmoved else capital(alarm_sentences.custody(alarm))
-    now = f"{capital(present)} {'had it then, and ' * is_unmoved}has it now." if present else ""
+    now = f"{capital(present or '')} {'had it then, and ' * is_unmoved}has it now."
+    now *= bool(present and names_present)
     if then or now:
         elements.line(f"{then} {now}".strip())
 

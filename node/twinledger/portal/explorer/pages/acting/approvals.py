@@ -23,7 +23,7 @@ from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.pages.acting import answering, offers
 from twinledger.portal.explorer.pages.acting.offers import Condition
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.catalogue import say
+from twinledger.proofs.wording.catalogue import describe, say
 from twinledger.proofs.wording.phrases import capital, plural
 from twinledger.twins.records import Origin
 
@@ -254,7 +254,8 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
     with elements.card("What was done" if done else "What it asks to do", plural(total, "change")):
         for index in indexes:
             with elements.line(classes="entry"), elements.line(classes="grows"):
-                sentence, operation = approval.sentences[index], approval.operations[index]
+                operation = approval.operations[index]
+                sentence = describe(operation, done=False, plain=True)
                 if is_sale := operation.HasField("transfer_twin"):
                     sentence = words.without_versions(sentence)
                 elements.line(f"{capital(sentence)}.")

@@ -123,7 +123,7 @@ def _alarms(condition: Condition) -> None:
         is_sure = not inspection.warnings
         elements.line("No open alarm." if is_sure else "No open alarm that you can see.", "name")
     else:
-        with Tag("div", "alarm stack close", role="status"):
+        with Tag("div", "alarm failed stack close", role="status"):
             for twin, it in marks:
                 model, owner = condition.models[twin.model], f" of {twin.twin_id}" * is_many
                 text = f"{capital(model.name(it.key))}{owner}: {model.value(it.key, it.value)}"
