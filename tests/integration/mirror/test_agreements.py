@@ -42,7 +42,7 @@ PAGES = {
     "/approvals?show=waiting": MARKUP,
     "/approvals/1": "would no longer bind pack-7",
     "/approvals/1?from=0": "Others keep the rights that they have to it",
-    "/approvals/1?from=1": "twinledger approval approve 1 --hash ",
+    "/approvals/1?from=1": "This mirror signs for nobody",
     "/approvals/2": "executed",
     "/approvals/3": "The node gives the reason VERSION_MISMATCH",
     "/approvals/4": "It can no longer be executed",

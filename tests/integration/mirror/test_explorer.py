@@ -260,6 +260,7 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     expect(verify(page)).to_contain_text("van-1's mileage as 1000")
     page.keyboard.press("Escape")
     expect(page.locator(".figure")).to_have_text("1000")
+    expect(page.get_by_text("The condition above is that of now")).to_be_visible()
     expect(card(page, "History")).not_to_contain_text("1250")
     expect(card(page, "Connected to")).to_have_count(0)
 

@@ -4,13 +4,12 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from dataclasses import replace
 
 import pytest
 import requests
 from playwright.sync_api import Page, expect
 
-from tests.support.cli.user import User, until
+from tests.support.cli.user import until
 from tests.support.execution.ruling import adopted, definition
 from tests.support.mirror.browser import (  # noqa: F401 - fixtures
     PHONE,
@@ -19,12 +18,11 @@ from tests.support.mirror.browser import (  # noqa: F401 - fixtures
     tab,
     visit,
 )
-from tests.support.mirror.mirror_run import MirrorRun
+from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.nodes.devnets import running_devnet
 from tests.support.twins.build import model
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
-from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import HOUR_US, MINUTE_US
 
 pytestmark = [
@@ -125,15 +123,14 @@ def test_a_phone_shows_whom_a_rule_applies_to_as_one_text(mirror, tab: Page):  #
     assert rest_box["x"] <= link.bounding_box()["x"] + link.bounding_box()["width"] + 1
 
 
-def test_the_command_on_the_page_closes_the_alarms_of_its_row(mirror, tab: Page, tmp_path):  # noqa: F811
+def test_a_page_that_cannot_close_alarms_says_why_and_follows_a_closing(mirror, tab: Page):  # noqa: F811
     visit(tab, f"{mirror.url}/alarms?name=warm")
-    tab.get_by_text("How to close it").click()
-    command, layout = f"`{tab.locator('main pre').inner_text()}`", mirror.layout
-    profile = tmp_path / "profile.toml"
-    replace(layout.profile, key=layout.key_file("utility/admin")).save(profile)
+    expect(tab.get_by_role("main")).to_contain_text("This mirror signs for nobody")
+    assert "twinledger" not in tab.get_by_role("main").text_content()
+    newest, _ = requests.get(f"{mirror.url}/api/v1/alarms?name=warm", timeout=60).json()["items"]
+    closing = op.close_alarm(newest["twin_id"], "warm", newest["version"])
     with ThreadPoolExecutor(1) as aside:
-        follow = aside.submit(User().follow, Step.CLOSE_SEEN_ALARM, command, profile=profile)
-        assert "Closed 2 alarms" in follow.result()
+        aside.submit(submit, mirror.layout, closing).result()
     url = f"{mirror.url}/api/v1/alarms?name=warm&closed=true"
     until(lambda: len(requests.get(url, timeout=60).json()["items"]) == 2, "both are closed")
     visit(tab, f"{mirror.url}/alarms?name=warm")

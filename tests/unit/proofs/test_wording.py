@@ -239,7 +239,10 @@ def test_a_proven_twin_has_the_json_of_a_twin_that_was_read():
 
 def test_a_rule_is_not_said_to_keep_out_those_whom_no_rule_binds():
     (rule, *_) = (each for each in EVERY_KIND if each.HasField("put_access_rule"))
-    assert "may override it, such as those of admins and auditors" in describe(rule, done=True)
+    assert "the rights of admins and auditors may override it" in describe(rule, done=True)
+    plain = describe(rule, done=True, plain=True)
+    assert "may override it, such as those of admins and auditors" in plain
+    assert "rule" not in plain
 
 
 def test_an_absent_path_is_not_said_to_be_missing_from_a_table_above_it():

@@ -86,9 +86,14 @@ def _paired(key: str, keys_by_lower: Mapping[str, str]) -> Iterator[Source]:
 
 
 def sources(view: View, quantities: Sequence[Quantity], where: Filter = EVERY_TWIN) -> list[Source]:
-    """Returns where twins keep their coordinates, the preferred ones first."""
+    """Returns where twins keep their coordinates, the preferred ones first.
+
+    The quantities of the most twins come first, so that one twin's names crowd out no others.
+    """
     ordered = sorted(quantities, key=lambda each: preference(each.key))
-    return list(islice(_sources(view, ordered, where), _SOURCES_MAX))
+    chosen = {*islice(_sources(view, quantities, where), _SOURCES_MAX)}
+    chosen.update(islice(_sources(view, ordered, where), 1))
+    return sorted(chosen, key=lambda source: preference(source.keys[0]))
 
 
 def _sources(view: View, quantities: Sequence[Quantity], where: Filter) -> Iterator[Source]:

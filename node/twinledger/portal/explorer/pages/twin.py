@@ -194,6 +194,7 @@ class _TwinPage:
         main_key = charted[0].key if charted else ""
         charted += former[: _CHARTS_MAX - len(charted)]
         self._notes_read: list[twin_contents.Note] = []
+        self._remark = elements.line(classes="region note attention")
         self._toolbar = Region("its buttons", self._load_rights, self._draw_toolbar)
         with frame.columns() as (wide, narrow):
             with wide:
@@ -224,6 +225,8 @@ class _TwinPage:
     async def move(self) -> None:
         """Shows everything at the slider's time."""
         self._older = None
+        is_past = self._slider.at_us is not None
+        self._remark.write("The condition above is that of now. Below is the past." * is_past)
         await self._toolbar.reload()
         await self._values.reload()
         for chart in self._charts:

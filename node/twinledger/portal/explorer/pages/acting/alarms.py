@@ -233,8 +233,10 @@ def _holders(alarm: RaisedAlarm, present: str | None, *, names_present: bool) ->
 
 
 def _means_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
-    if not (listed.can_close and can_sign(visit.request)):
-        _how_to_close(visit, alarm, listed)
+    if not listed.can_close:
+        elements.note("Alarms can be closed once the members have voted for protocol 2.")
+    elif not can_sign(visit.request):
+        elements.note(advice.why_no_buttons(visit))
     elif (alarm.twin_id, alarm.name) in listed.closable:
         closing.button(visit, alarm).classes("below")
     else:
@@ -283,23 +285,6 @@ def _source(group: AlarmGroup) -> None:
             elements.link(
                 "why?", elements.rule_address(alarm.rule, cause=cause, twin=alarm.twin_id)
             )
-
-
-def _how_to_close(visit: Visit, alarm: RaisedAlarm, listed: Listed) -> None:
-    with elements.details("How to close it"):
-        if not listed.can_close:
-            elements.note("Alarms can be closed once the members have voted for protocol 2.")
-            return
-        if alarm.seen_at_us == 0:
-            elements.note("It can be closed once the mirror has checked this twin's readings.")
-            return
-        elements.note(advice.why_no_buttons(visit))
-        step, values = alarm_sentences.closing_step(alarm)
-        Tag("pre", text=step.command(**values), tabindex=0)
-        elements.note(
-            "Run it with your own profile, and add --reason if you like. It closes this alarm and"
-            " all earlier ones of this twin and name, but none that opens later."
-        )
 
 
 def of_twin(view: View, twin_id: str) -> Listed:

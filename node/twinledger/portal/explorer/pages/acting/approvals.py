@@ -3,7 +3,6 @@
 import json
 from typing import Final
 
-from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.approvals import queries
@@ -303,22 +302,13 @@ def _signed(origin: Origin) -> None:
 
 
 def _how_to_answer(visit: Visit, approval: ApprovalDetail, condition: Condition | None) -> None:
-    if not (reason := advice.why_no_buttons(visit)):
-        with elements.card("Your answer"):
-            if approval.waits_for_you:
-                answering.buttons(visit, approval, condition)
-            else:
-                elements.line("It waits for no answer of yours.", "quiet")
-        return
-    with elements.card("To approve it"):
-        elements.line(reason)
-        fold = elements.details("On a command line", "rest")
-    with fold, elements.line(classes="stack close"):
-        elements.note("A party can run this with its own profile:")
-        command = Step.APPROVE.command(number=approval.number, hash=approval.hash.hex())
-        Tag("pre", text=command, tabindex=0)
-        elements.note("To read it first without trusting this mirror:")
-        Tag("pre", text=Step.SHOW_APPROVAL.command(number=approval.number), tabindex=0)
+    with elements.card("Your answer"):
+        if reason := advice.why_no_buttons(visit):
+            elements.line(reason)
+        elif approval.waits_for_you:
+            answering.buttons(visit, approval, condition)
+        else:
+            elements.line("It waits for no answer of yours.", "quiet")
 
 
 def _record(approval: ApprovalDetail) -> None:
