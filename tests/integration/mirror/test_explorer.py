@@ -180,9 +180,10 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     midnight_us = site.depot.yesterday_us + DAY_US
     pinned = f"?period=custom&from={site.depot.yesterday_us}&to={midnight_us}"
     day_ends_soon = words.now_us() > midnight_us + 23 * depot.HOUR_US
-    site.open(page, "/compare" + pinned if day_ends_soon else "/")
+    site.open(page, "/compare" + pinned if day_ends_soon else "/twins")
     if not day_ends_soon:
-        page.get_by_role("link", name="Which <b>Charger</b> had the most power?").click()
+        page.get_by_role("link", name="<b>Charger</b>").click()
+        page.get_by_role("link", name="Compare over a period").click()
         settle(page)
     answer = page.locator(".answer")
     expect(answer).to_contain_text("240 kWh")

@@ -46,7 +46,6 @@ from twinledger.proofs.wording.phrases import plural
 
 _LISTED: Final = 20
 _CANDIDATES: Final = 100
-_INVITED_MODELS: Final = 6
 _AMOUNT: Final = "amount"
 _AMOUNT_READINGS_MIN: Final = 3
 """Fewer readings do not show whether they are evenly spaced."""
@@ -184,20 +183,6 @@ def usual_period(view: View, key: str, where: Filter, zone: tzinfo) -> tuple[str
         if from_us <= latest_us < to_us:
             return period, from_us, to_us
     return _CUSTOM, *bounds_us("this-month", latest_us, zone)
-
-
-def invitations(view: View) -> dict[str, str]:
-    """Returns a question for each of the most used models with a series, by its address."""
-    questions = {}
-    for kind in facets.models_in_use(view)[:_INVITED_MODELS]:
-        where = Filter(model=kind.model)
-        held = facets.quantities(view, where) if kind.model and kind.twins > 1 else ()
-        if series := [each for each in _comparable(view, where, held) if is_series(each.key)]:
-            quantity = _usual_quantity(series)
-            lead = f"{'most' if quantity.is_rate else 'highest'} {quantity.name}"
-            address = elements.address("/compare", {"model": kind.model, "of": quantity.key})
-            questions[address] = f"Which {kind.label or words.model(kind.model)} had the {lead}?"
-    return questions
 
 
 async def _query(visit: Visit, quantities: list[_Choice]) -> _Query:

@@ -11,7 +11,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, updates, viewer_zone
 from twinledger.portal.explorer.acting import waiting
 from twinledger.portal.explorer.conditions import Described
-from twinledger.portal.explorer.pages import compare, sentences
+from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.pages.acting import inbox
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.proofs.wording.phrases import noun, plural
@@ -19,7 +19,6 @@ from twinledger.proofs.wording.phrases import noun, plural
 _TROUBLED: Final = 5
 _SILENT_NAMED: Final = 5
 _RECENT: Final = 6
-_QUESTIONS: Final = 4
 
 
 class _Attention(NamedTuple):
@@ -53,13 +52,11 @@ async def show(visit: Visit) -> None:
         lambda: visit.ask(_counts, visit.mirror.follower.progress),
         _figures,
     )
-    questions = Region("questions", lambda: visit.ask(compare.invitations), _questions, "")
     with elements.card("What happened last", f"times in {viewer_zone.name()}"):
         recent = Region("updates", lambda: visit.ask(_recent), lambda each: _last(visit, each), "")
     await visit.show(attention)
     await visit.present()
     await visit.show(inbox_link, figures, recent)
-    await questions.reload()
 
 
 def _headline(troubled: Troubled, outlook: silences.Outlook) -> tuple[str, str]:
@@ -127,13 +124,6 @@ def _figures(answer: tuple[overview.Overview, str]) -> None:
                 elements.figure(f"{links:,}", noun(links, "relationship"))
         with elements.link("", "/members", "card"):
             elements.figure(f"{counts.members}", noun(counts.members, "member"))
-
-
-def _questions(invitations: dict[str, str]) -> None:
-    if invitations:
-        with elements.Tag("div", "chips kinds", role="group", aria_label="Questions"):
-            for address, question in list(invitations.items())[:_QUESTIONS]:
-                elements.link(question, address, "chip")
 
 
 def _last(visit: Visit, entries: list[updates.Update]) -> None:
