@@ -3,12 +3,13 @@
 from contextlib import ExitStack, contextmanager
 from itertools import groupby
 
-from tests.support.execution.chain import START_US, UTILITY
+from tests.support.execution.chain import MAKER, START_US, UTILITY, key_proof, signer
 from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.correcting import Correcting
 from tests.support.mirror.lake import Files, KeptLake
 from twinledger.client import operations as op
 from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.ledger.roles import Role
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.alarm_rows import Alarm
@@ -17,9 +18,35 @@ from twinledger.mirror.episodes.splices import episode_of
 from twinledger.mirror.episodes.stores import destroy_private, private_store
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import LakeAccess, View
+from twinledger.twins.access_rules import Permission
 from twinledger.twins.series.corrections import SampleChange
 
 WARM = "when telemetry.heat > 8 for 10m then raise warm(telemetry.heat)"
+GUEST = "maker/guest"
+NOW = 3 * 24 * 60 + 30
+"""The minute at which the chain begins."""
+QUARANTINE = f'{WARM} set quality = "quarantined"'
+RECENT = [(NOW - it, 4.0) for it in (20, 10, 0)]
+
+
+def spell(start, minutes, value=12.0):
+    return [(start + it, value) for it in range(minutes)] + [(start + minutes, 4.0)]
+
+
+def ask(box, query, *args, identity=UTILITY.identity, settles=True, **kwargs):
+    if settles:
+        box.settle()
+    with box.view(identity) as view:
+        return query(view, *args, **kwargs)
+
+
+def let_guest_read(box, *paths):
+    key = signer(GUEST).key.public_key
+    box.run(
+        op.admit_identity(GUEST, key, Role.OPERATOR, key_proof=key_proof(key, GUEST)), by=[MAKER]
+    )
+    rules = (op.rule(f"identity:{GUEST}", [Permission.READ], path=it) for it in paths)
+    box.run(*(op.put_rule("box", it) for it in rules))
 
 
 def at(minutes):

@@ -19,8 +19,8 @@ from twinledger.devnet.control import Devnet
 HEIGHTS: dict[str, int] = {
     "machine": 1446,
     "parts": 1060,
-    "patient": 840,
-    "building": 1056,
+    "patient": 920,
+    "building": 1900,
     "coldchain": 1100,
 }
 """The height in pixels of each picture, so that it ends below the card that tells the story."""
@@ -29,8 +29,8 @@ MORE_VIEWS = {"water": {"water-forecast": "/twins/tank-2"}}
 """Further pictures of a story: the page for each file's name."""
 
 TOUR = {
-    "4-correct-a-reading": ("samples", "/twins/pump-7", 728, None),
-    "5-let-a-rule-act": ("rule", "/rules/utility/service", 1170, None),
+    "4-correct-a-reading": ("samples", "/twins/pump-7", 740, None),
+    "5-let-a-rule-act": ("rule", "/rules/utility/service", 960, None),
     "9-sell-the-pump": ("verify", "/twins/pump-7", 700, "flow"),
 }
 """What is photographed after a section of the tour: file, page, height, and a button to press."""

@@ -144,7 +144,7 @@ def cause(alarm: RaisedAlarm, trigger: Trigger) -> str:
         text += f" for {alarm_sentences.length(spell.held_us)}{in_total}" * bool(spell.held_us)
         text += f" {'since' if alarm.holds else 'from'} {words.moment(spell.start_us)}"
         if spell.peak is not None and is_one_value:
-            text += f", at worst {words.exact(spell.peak, spell.unit)}"
+            text += f", at worst {words.value(spell.peak, spell.unit)}"
     else:
         text += "" if alarm.value is None else f" ({words.value(alarm.value)})"
         text += f" on {words.moment(alarm.time_us)}"

@@ -5,8 +5,17 @@ import pytest
 from tests.support.execution.chain import UTILITY
 from tests.support.execution.legs import handing
 from tests.support.execution.ruling import MODEL
-from tests.support.mirror.episodes import WARM, at
-from tests.unit.mirror.episodes.test_lists import GUEST, ask, let_guest_read, spell
+from tests.support.mirror.episodes import (
+    GUEST,
+    NOW,
+    QUARANTINE,
+    RECENT,
+    WARM,
+    ask,
+    at,
+    let_guest_read,
+    spell,
+)
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.alarms import conditions, silences
@@ -14,11 +23,6 @@ from twinledger.mirror.alarms.conditions import Calm
 from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.portal.explorer import conditions as wording
 from twinledger.portal.explorer.pages import twin_table
-
-NOW = 3 * 24 * 60 + 30
-"""The minute at which the chain begins."""
-QUARANTINE = f'{WARM} set quality = "quarantined"'
-RECENT = [(NOW - it, 4.0) for it in (20, 10, 0)]
 
 
 def condition(box, twin_id="box", **options):

@@ -2,14 +2,12 @@
 
 import pytest
 
-from tests.support.execution.chain import MAKER, UTILITY, key_proof, signer
 from tests.support.execution.ruling import MODEL, adopted, definition
-from tests.support.mirror.episodes import at
+from tests.support.mirror.episodes import GUEST, ask, at, let_guest_read, spell
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.roles import Role
 from twinledger.mirror.alarms import exposure, queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, without_private_values
 from twinledger.mirror.alarms.closing_times import NOT_YET
@@ -20,32 +18,11 @@ from twinledger.twins.access_rules import Permission
 
 pytestmark = pytest.mark.slow
 
-GUEST = "maker/guest"
 RULE = "utility/rule"
-
-
-def spell(start, minutes, value=12.0):
-    return [(start + it, value) for it in range(minutes)] + [(start + minutes, 4.0)]
-
-
-def ask(box, query, *args, identity=UTILITY.identity, settles=True, **kwargs):
-    if settles:
-        box.settle()
-    with box.view(identity) as view:
-        return query(view, *args, **kwargs)
 
 
 def listed(box, **where):
     return ask(box, queries.page, AlarmFilter.of(**where)).items
-
-
-def let_guest_read(box, *paths):
-    key = signer(GUEST).key.public_key
-    box.run(
-        op.admit_identity(GUEST, key, Role.OPERATOR, key_proof=key_proof(key, GUEST)), by=[MAKER]
-    )
-    rules = (op.rule(f"identity:{GUEST}", [Permission.READ], path=it) for it in paths)
-    box.run(*(op.put_rule("box", it) for it in rules))
 
 
 def test_a_missed_alarm_is_listed_with_its_figures_until_it_is_closed(box):

@@ -1,7 +1,6 @@
 """What the map takes from rules: its usual colour, and the twins of unknown condition."""
 
-from tests.unit.mirror.episodes.test_conditions import NOW, RECENT
-from tests.unit.mirror.episodes.test_lists import GUEST, ask, let_guest_read
+from tests.support.mirror.episodes import GUEST, NOW, RECENT, ask, let_guest_read
 from twinledger.client import operations as op
 from twinledger.mirror.alarms.conditions import Calm
 from twinledger.mirror.graphs import maps
