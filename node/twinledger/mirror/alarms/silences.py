@@ -276,6 +276,10 @@ def _empty(view: View, raising: Select[Any]) -> Iterator[str]:
         sort, _, subject = scope.partition("/")
         models = model_scope.family_of(view, subject) if scope.startswith(FAMILY) else {subject}
         names = [it.removeprefix(SERIES_PREFIX) for it in _with_parents(path)]
+        stored = select(func.sum(schema.twin_counts.c["count"]))
+        total = view.scalar(stored.where(schema.twin_counts.c.model.in_(sorted(models))))
+        if total and total == view.scalar(select(func.count()).where(series.name.in_(names))):
+            continue  # as many series as twins, which is the usual case and quick to see
         own = select(series.name).where(series.twin_id == twin.twin_id, series.name.in_(names))
         query = select(twin.twin_id).where(
             twin.twin_id == subject if sort == "twin" else twin.model.in_(sorted(models)),

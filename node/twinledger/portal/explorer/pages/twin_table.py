@@ -51,13 +51,12 @@ class Table(NamedTuple):
 def load(view: View, query: Query) -> Table:
     """Returns a page of twins with their conditions."""
     where = filters.parse(query.terms)
-    urgent = troubled(view, where)
+    urgent = troubled(view, where) if query.sort == BY_CONDITION else Troubled([], False, [])
     # Its few small values need no allowance, with which some twins could spoil it for everybody.
     brief = replace(view.briefly(), budget=Budget(items=INT_MAX))
     listing = partial(twins.page, brief, columns=query.columns, limit=_PAGE)
     if query.sort == BY_CONDITION:
-        first = [*dict.fromkeys([*urgent.twin_ids, *_silent(view, where)])]
-        twin_ids, cursor = _troubled_first(view, where, first, query.after)
+        twin_ids, cursor = _troubled_first(view, where, urgent.twin_ids, query.after)
         page = listing(replace(where, twin_ids=tuple(twin_ids)) if twin_ids else where)
         items = [it for each in twin_ids for it in page.items if it.id == each]
         page = replace(page, items=tuple(items), next=cursor)
@@ -67,11 +66,6 @@ def load(view: View, query: Query) -> Table:
     return Table(query, page, twins.count(view, where, most=_COUNTED_MAX), urgent, described)
 
 
-def _silent(view: View, where: filters.Filter) -> list[str]:
-    silent = silences.outlook(view).silent
-    return sorted(twins.among(view, where, silent)) if silent else []
-
-
 def _troubled_first(
     view: View, where: filters.Filter, first: Sequence[str], after: str | None
 ) -> tuple[list[str], str | None]:
@@ -79,6 +73,9 @@ def _troubled_first(
     count, _, last_id = (after or "0").partition(":")
     if not (count.isascii() and count.isdecimal() and len(count) < len(str(INT_MAX))):
         raise LedgerError(Code.BAD_CURSOR, "it belongs to another order")
+    if last_id or int(count) + _PAGE >= len(first):  # the silent twins follow the troubled ones
+        silent = twins.among(view, where, silences.outlook(view).silent)
+        first = [*dict.fromkeys([*first, *sorted(silent)])]
     skipped = len(first) if last_id else int(count)
     twin_ids = [*first[skipped : skipped + _PAGE + 1]]
     if len(twin_ids) <= _PAGE:
