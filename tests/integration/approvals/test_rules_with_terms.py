@@ -98,7 +98,8 @@ def test_a_buyer_reads_the_rule_that_comes_with_a_twin_and_ends_it_only_with_its
 
     number = asked.split()[asked.split().index("Approval") + 1]
     page = world.type("approval", "show", number, by=BUYER)
-    assert "utility/cycles@1:\n  follows the twin\n  ends only with utility\n" in page
+    assert "follows the twin\nends only with utility\n" in page
+    assert "Disabling it does not free a twin" in page
     assert "require reported.n < 9" in page
     assert "would END" not in page
     assert "cannot approve" not in page
