@@ -128,7 +128,7 @@ def test_a_page_that_cannot_close_alarms_says_why_and_follows_a_closing(mirror, 
     expect(tab.get_by_role("main")).to_contain_text("This mirror signs for nobody")
     assert "twinledger" not in tab.get_by_role("main").text_content()
     newest, _ = requests.get(f"{mirror.url}/api/v1/alarms?name=warm", timeout=60).json()["items"]
-    closing = op.close_alarm(newest["twin_id"], "warm", newest["version"])
+    closing = op.close_alarm(newest["twin"], "warm", newest["version"])
     with ThreadPoolExecutor(1) as aside:
         aside.submit(submit, mirror.layout, closing).result()
     url = f"{mirror.url}/api/v1/alarms?name=warm&closed=true"
