@@ -23,6 +23,7 @@ from twinledger.mirror.alarms.conditions import Calm
 from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.portal.explorer import conditions as wording
 from twinledger.portal.explorer.pages import twin_table
+from twinledger.twins.access_rules import Permission
 
 
 def condition(box, twin_id="box", **options):
@@ -292,3 +293,21 @@ def test_the_mark_of_a_replaced_version_is_still_said_to_be_hidden(public):
     public.adopt(version=2)
     let_guest_read(public, "event", "telemetry")
     assert condition(public, identity=GUEST).calm is Calm.HIDDEN
+
+
+def test_the_order_does_not_tell_a_reader_of_events_which_alarm_goes_on(public):
+    public.adopt()
+    public.run(op.create_twin("later", model=MODEL))
+    public.send(spell(0, 20)[:-1])
+    public.send(spell(0, 20), twin_id="later")
+    let_guest_read(public, "event")
+    public.run(op.put_rule("later", op.rule(f"identity:{GUEST}", [Permission.READ], path="event")))
+    assert troubled(public) == ["box", "later"]
+    assert troubled(public, identity=GUEST) == ["later", "box"]
+
+
+def test_a_twin_that_never_reported_is_named_among_others_that_do(public, silent):
+    public.adopt()
+    public.run(op.create_twin("mute", model=MODEL))
+    public.send(RECENT)
+    assert silent() == ["mute"]
