@@ -1,4 +1,4 @@
-"""What every command has: `--json`, `--explain`, and a help with everyday things first."""
+"""Base classes for commands: `--json`, `--explain`, and help that lists common options first."""
 
 from collections.abc import Callable, Mapping
 from difflib import get_close_matches

@@ -1,4 +1,4 @@
-"""What a chart shows behind its readings: the limits and episodes of rules, and custody."""
+"""Queries for a chart's annotations: the limits and episodes of rules, and custody."""
 
 from collections.abc import Iterator
 from contextlib import suppress

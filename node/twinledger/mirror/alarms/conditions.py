@@ -42,7 +42,7 @@ TOO_MANY: Final = "There are too many alarms to find every troubled twin. Filter
 
 
 class Calm(Enum):
-    """What it means that a twin has no open alarm for a reader. The first that fits counts."""
+    """The status of a twin without open alarms. The first one that applies is used."""
 
     RETIRED = auto()
     HIDDEN = auto()

@@ -48,7 +48,7 @@ _JUNCTIONS: Final = {"&&": " and ", "||": " or "}
 
 
 class Trigger(NamedTuple):
-    """What a rule looks for, such as `Temperature above 8 °C`; empty unless it is that simple.
+    """A rule's condition in words, such as `Temperature above 8 °C`; empty if too complex.
 
     Unless it watches only one value, an episode's peak may be of one that was in order.
     """

@@ -1,4 +1,4 @@
-"""What a template can call besides other templates. TypeScript's functions.ts has the same."""
+"""The functions available in templates. TypeScript's functions.ts defines the same ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the map takes from rules: its usual colour, and the twins of unknown condition."""
+"""The map's default colour, and its marks for twins of unknown condition."""
 
 from tests.support.mirror.episodes import GUEST, NOW, RECENT, ask, let_guest_read
 from twinledger.client import operations as op

@@ -1,4 +1,4 @@
-"""What a buyer reads about a rule that writes without a grant."""
+"""The wording for a buyer of a rule that writes without a grant."""
 
 from types import SimpleNamespace
 

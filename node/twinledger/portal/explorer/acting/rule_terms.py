@@ -1,4 +1,4 @@
-"""What somebody agrees to with a rule: in short, whole, and the button that accepts one."""
+"""A rule's terms as a summary and as full text, and the button that accepts the rule."""
 
 from collections.abc import Iterator
 from functools import partial

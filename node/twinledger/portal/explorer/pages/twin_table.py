@@ -29,7 +29,7 @@ _COUNTED_MAX: Final = 10_000
 
 
 class Query(NamedTuple):
-    """What a table shows. Unless it `has_columns`, each twin shows the first value that it has."""
+    """The filter, order and columns of a table. Without `has_columns`, a row shows one value."""
 
     terms: list[tuple[str, str]]
     sort: str
