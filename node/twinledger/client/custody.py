@@ -143,8 +143,8 @@ class CustodyChanges:
                 terms = AskingTerms(reason, (), expires_seconds, dry_run, seconds)
                 return replace(result, approval=await Asker(writer, terms).ask(changes))
             if signers and not (custody.report and receiver == custody.owner):
-                shown = await ApprovalReads(writer.session, None).conditions(changes, seconds)
-                require_no_alarm([twin_id, *parts], shown, receiver)
+                previews = await ApprovalReads(writer.session, None).conditions(changes, seconds)
+                require_no_alarm([twin_id, *parts], previews, receiver)
             outcome = await writer.apply(changes, seconds, authors, dry_run)
             if isinstance(outcome, Simulation):
                 return replace(result, simulation=outcome)
