@@ -15,7 +15,7 @@ _START_BYTES: Final = 8192
 
 
 class Format(Enum):
-    """A format that may hold tables."""
+    """A format that may hold tables, or a building model."""
 
     TEXT = auto()
     PARQUET = auto()
@@ -29,6 +29,8 @@ class Format(Enum):
     """One file in gzip, bzip2 or xz."""
     PACKAGE = auto()
     """A zip or tar file."""
+    IFC = auto()
+    TURTLE = auto()
 
 
 class Unread(NamedTuple):
@@ -85,10 +87,11 @@ _BY_BYTES: Final[dict[bytes, Format | Unread]] = {
 }
 _PROLOG: Final = r"(?:<\?[^>]*+>\s*+|(?><!--.*?-->)\s*+)*+"
 _BY_TEXT: Final[dict[str, Format | Unread]] = {
-    r"ISO-10303-21;.*FILE_SCHEMA[\s(]*'IFC|(?=<).*<ifcXML": Unread("an IFC building model", _LIST),
+    r"ISO-10303-21;.*FILE_SCHEMA[\s(]*'IFC": Format.IFC,
+    r"(?=<).*<ifcXML": Unread("an IFC model in XML", "save it as .ifc"),
     r"ISO-10303-21;": Unread("a STEP or IFC model", _LIST),
     r"(?:#[^\n]*+\s*+)*+(@?prefix\s+[\w.-]*:\s*<|@base\s+<|<https?://[^\s>]+>\s+(<http|a\s))": (
-        Unread("RDF in Turtle", _RDF)
+        Format.TURTLE
     ),
     _PROLOG + r"<(\w+:)?Workbook\b[^>]*office:spreadsheet": Format.EXCEL_XML,
     _PROLOG + r"<office:document\b[^>]*opendocument\.spreadsheet": Format.FLAT_ODS,

@@ -343,8 +343,38 @@ class ShortName(NamedTuple):
     short: str
 
 
+class Design(NamedTuple):
+    """Says that the twins and relationships that follow from its file are one whole building model.
+
+    The import then revises the earlier version: what differs changes, and what is gone is removed.
+
+    Attributes:
+        file: What messages call the file, as in the positions of its entries.
+        top: The first segment of all paths that the reader fills, such as "ifc".
+    """
+
+    file: str
+    top: str
+
+
+class StandardEntry(NamedTuple):
+    """An EPCIS event or a FHIR resource. Which records it makes depends on the ledger.
+
+    Attributes:
+        standard: "EPCIS" or "FHIR".
+        position: Where it stands.
+        content: What the reader of that standard made of it.
+    """
+
+    standard: str
+    position: Position
+    content: Any
+
+
 Record: TypeAlias = (
     ModelDocument
+    | Design
+    | StandardEntry
     | TwinEntry
     | RelationshipEntry
     | SampleRun

@@ -27,9 +27,12 @@ from twinledger.ledger.errors import Code, LedgerError
 
 if TYPE_CHECKING:
     from twinledger.dtdl import parser
+    from twinledger.exchange.buildings import brick, ifc
     from twinledger.exchange.tables import exported, members
 else:
     parser = deferred("twinledger.dtdl.parser")
+    brick = deferred("twinledger.exchange.buildings.brick")
+    ifc = deferred("twinledger.exchange.buildings.ifc")
     exported = deferred("twinledger.exchange.tables.exported")
     members = deferred("twinledger.exchange.tables.members")
 
@@ -90,6 +93,8 @@ def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
     if is_archive(path):
         return read_archive(path, name)
     form = format_of(path, name)
+    if form in (Format.IFC, Format.TURTLE):
+        return (ifc.read_ifc if form is Format.IFC else brick.read_brick)(path, name)
     if form is Format.COMPRESSED or (form is Format.PACKAGE and mapping.table):
         return _read_members(path, name, mapping)
     sheet = None if mapping.sheet == ALL_SHEETS else mapping.sheet

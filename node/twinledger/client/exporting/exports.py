@@ -9,6 +9,9 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.exporting.documents import DocumentExport
+from twinledger.client.exporting.epcis import write_epcis
+from twinledger.client.exporting.fhir import write_fhir
 from twinledger.client.exporting.histories import write_history
 from twinledger.client.exporting.migrations import Migrations
 from twinledger.client.exporting.private_samples import write_private_samples
@@ -29,6 +32,7 @@ from twinledger.twins.access_rules import AnyRule, Effect, Permission
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _WRITING: Final = "Writing the file"
+_DOCUMENTS: Final = {"epcis": write_epcis, "fhir": write_fhir}
 
 
 async def export(
@@ -56,13 +60,19 @@ async def export(
         proven,
         prefix,
     )
-    with destination.writer(source) as writer, open_spool(writer.path.parent) as spool:
-        work = _Work(session, reads, writer, spool, progress)
-        await work.write_graph(Snapshot(reads, past, header.height), has_samples=samples)
-        await work.write_samples(is_wanted=samples)
-        await work.write_private_samples(is_wanted=samples)
-        await work.write_histories(is_wanted=history)
-        await work.finish()
+    with destination.writer(source) as writer:
+        if isinstance(writer, Writer):
+            with open_spool(writer.path.parent) as spool:
+                work = _Work(session, reads, writer, spool, progress)
+                await work.write_graph(Snapshot(reads, past, header.height), has_samples=samples)
+                await work.write_samples(is_wanted=samples)
+                await work.write_private_samples(is_wanted=samples)
+                await work.write_histories(is_wanted=history)
+                await work.finish()
+        else:
+            suffix, report = path.suffix.lower(), progress or (lambda *_: None)
+            write = _DOCUMENTS[destination.format]
+            await write(DocumentExport(session, reads, past, writer, suffix, report))
     return Export(
         path=path,
         format=destination.format,

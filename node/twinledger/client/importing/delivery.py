@@ -152,9 +152,9 @@ class Delivery(Courier):
         self._firings.update(each.rule for each in fired)
         self._left_out.update(each.rule for each in receipt.firings if each.has_left_out)
 
-    def note_corrected(self, count: int, receipts: Sequence[TransactionReceipt]) -> None:
-        """Counts the samples of a correction, which took these transactions."""
-        self._recorded["corrections"] += count
+    def note_recorded(self, kind: str, count: int, receipts: Sequence[TransactionReceipt]) -> None:
+        """Adds to a field of `ImportCounts` what others have sent, in these transactions."""
+        self._recorded[kind] += count
         for each in receipts:
             self._note_receipt(each)
         self._note(count)

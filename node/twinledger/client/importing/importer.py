@@ -5,6 +5,7 @@ import os
 import threading
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import Final
@@ -18,6 +19,8 @@ from twinledger.client.importing.delivery import (
     planned_transactions,
     transactions_of,
 )
+from twinledger.client.importing.epcis.steps import EpcisImport
+from twinledger.client.importing.fhir.steps import FhirImport
 from twinledger.client.importing.journal import Journal
 from twinledger.client.importing.lookups import existing_twins
 from twinledger.client.importing.plan import (
@@ -31,6 +34,7 @@ from twinledger.client.importing.planning import Planner, Request, Work, counter
 from twinledger.client.importing.reading import read_sources
 from twinledger.client.importing.sample_writes import SamplePacker
 from twinledger.client.importing.staging import Staging
+from twinledger.client.importing.standard import Client, Standard
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
@@ -42,6 +46,7 @@ from twinledger.ledger.untrusted import printable
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 _REPORT_SECONDS: Final = 0.1
+_STANDARDS: Final[Mapping[str, type[Standard]]] = {"EPCIS": EpcisImport, "FHIR": FhirImport}
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +72,8 @@ class Importer:
         saved = TableMapping.load(Path(mapping_file)) if mapping_file else TableMapping()
         mapping = saved.merged(TableMapping.of(options))
         staging = await self._read(sources, mapping.given() | choices._asdict())
-        request = Request(staging, mapping.model or "", choices, mapping.label)
+        standard = self._standard(staging, choices)
+        request = Request(staging, mapping.model or "", choices, mapping.label, standard)
         return await self._compare(request, Journal(self.session.chain_id).mark())
 
     async def run(self, plan: ImportPlan, *, exactly: bool) -> ImportResult:
@@ -94,14 +100,26 @@ class Importer:
             with consenting(work.request.choices.public, True, work.request.choices.ignore_rules):
                 return await self._send(plan, journal)
 
+    def _standard(self, staging: Staging, choices: Choices) -> Standard | None:
+        if not (entries := staging.standard_entries):
+            return None
+        name = entries[0].standard
+        if staging.item_count > len(entries) or any(it.standard != name for it in entries):
+            raise LedgerError(Code.BAD_REQUEST, f"import files of {name} without other formats")
+        return _STANDARDS[name](entries, choices, self.timeout_seconds)
+
     async def _is_outdated(self, work: Work) -> bool:
         """Returns whether a twin has changed since it was compared, as while a user reads a plan.
 
         The ledger itself rejects a twin or a relationship that has come to exist.
         """
         known, twin_ids = work.comparison.existing, work.comparison.changed_twins()
-        if not twin_ids or await self.session.linearize(self.timeout_seconds) == work.height:
+        if not (twin_ids or work.request.standard):
             return False
+        if await self.session.linearize(self.timeout_seconds) == work.height:
+            return False
+        if work.request.standard:
+            return True  # it has read more than these twins
         if any(twin_id in known for twin_id, _ in work.request.staging.private):
             return True  # a segment changes no twin's version
         note = counter(self.progress, "Looking for changes", len(twin_ids))
@@ -163,25 +181,26 @@ class Importer:
             # Before another member's node gets a value, a simulation asks whether its path is
             # private. That would double the work.
             await self.session.nodes.prefer(self.session.is_own)
+        client, standard = Client(self.session, self.writer, self.reads), work.request.standard
         try:
+            if standard:
+                await standard.send_first(client, delivery)
             await delivery.send(work.models, in_order=True)
             await delivery.send_stages(comparison)
             await delivery.send_graph(comparison)
             await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())
             for twin_id, series, changes in comparison.corrections.groups():
-                client, reason = (
-                    (self.session, self.writer, self.reads),
-                    work.request.choices.reason,
-                )
                 corrector = SeriesCorrector(
                     *client,
                     twin_id,
                     series,
-                    reason,
+                    comparison.corrections.reason,
                     timeout_seconds=self.timeout_seconds,
-                    on_corrected=delivery.note_corrected,
+                    on_corrected=partial(delivery.note_recorded, "corrections"),
                 )
                 await corrector.run(map(Wanted, changes))
+            if standard:
+                await standard.send_last(client, delivery)
             await delivery.send(transactions_of(comparison.retirements, limits))
         except LedgerError as error:
             raise incomplete(error, delivery.result) from error

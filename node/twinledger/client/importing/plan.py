@@ -90,6 +90,12 @@ class ImportCounts:
         samples: Samples.
         retirements: Twins that are retired.
         corrections: Recorded samples that get another value.
+        removed_twins: Elements that a revised building model no longer has.
+        removed_properties: Properties that it no longer has.
+        removed_relationships: Relationships that it no longer has, or that an unpacking ends.
+        private_values: Private properties.
+        files: Attached files.
+        hand_overs: Hand-overs that are offered or accepted.
     """
 
     models: int = 0
@@ -99,6 +105,12 @@ class ImportCounts:
     samples: int = 0
     retirements: int = 0
     corrections: int = 0
+    removed_twins: int = 0
+    removed_properties: int = 0
+    removed_relationships: int = 0
+    private_values: int = 0
+    files: int = 0
+    hand_overs: int = 0
 
     @property
     def total(self) -> int:
@@ -118,6 +130,12 @@ _NOUNS: Final = {
     "samples": ("sample",),
     "corrections": ("correction",),
     "retirements": ("retirement",),
+    "removed_twins": ("removal of an element", "removals of elements"),
+    "removed_properties": ("removal of a property", "removals of properties"),
+    "removed_relationships": ("removal of a relationship", "removals of relationships"),
+    "private_values": ("private value",),
+    "files": ("file",),
+    "hand_overs": ("hand-over",),
 }
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -36,6 +37,7 @@ from twinledger.client.importing.sample_comparison import SampleComparison
 from twinledger.client.importing.sample_writes import SamplePacker, position_of
 from twinledger.client.importing.second_names import find_second_names
 from twinledger.client.importing.staging import Staging
+from twinledger.client.importing.standard import Client, Standard
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
 from twinledger.client.models import packed, parse_documents
 from twinledger.client.plans.doubts import doubts
@@ -96,12 +98,14 @@ class Request:
     Attributes:
         model: The model of the twins that only samples name.
         labels: The types that stand for no model, whatever their names; `*` for all.
+        standard: The entries of EPCIS or FHIR. `staging` then has only the readers' remarks.
     """
 
     staging: Staging
     model: str
     choices: Choices
     labels: tuple[str, ...] = ()
+    standard: Standard | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +128,7 @@ class Work:
 
     def write_refused(self, path: Path) -> None:
         """See `ImportPlan.write_refused`."""
-        staging = self.request.staging
+        staging = self.comparison.staging
         refusals = staging.spool.refusals()
         if staging.private or self.request.choices.privacy.is_asked:  # no erasure reaches the file
             refusals = (each._replace(detail="", cells=()) for each in refusals)
@@ -169,7 +173,16 @@ class Planner:
         with redirected(warnings.append):
             # The comparison must see the writes that other nodes have acknowledged.
             height = await self._session.linearize(self._seconds)
+            client, standard = (
+                Client(self._session, self._writer, self._reads),
+                self._request.standard,
+            )
+            if standard:
+                self._staging = self._request.staging.remarks_only(self._session.time.now_us)
+                await standard.stage(client, self._staging)
             models, comparison = await self._compare(progress)
+            if standard:
+                await standard.compare(client, comparison)
             await self._try_out(comparison)
             await self._try_routes(comparison, [it for each in models for it in each])
             await self._try_corrections(comparison)
@@ -185,7 +198,7 @@ class Planner:
                 *comparison.notes,
                 *comparison.unit_notes(),
             ),
-            new=ImportCounts(**comparison.new, corrections=comparison.corrections.count),
+            new=ImportCounts(**comparison.new + Counter(corrections=comparison.corrections.count)),
             present=ImportCounts(**comparison.present),
             series=comparison.series_count,
             gaps=staging.gaps,

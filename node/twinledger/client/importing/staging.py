@@ -4,6 +4,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from operator import le
 from typing import Any, Final
@@ -20,6 +21,7 @@ from twinledger.exchange.records import (
     ENTRIES_MAX,
     NO_AFFIXES,
     Affixes,
+    Design,
     EarlierModels,
     Fate,
     Gaps,
@@ -34,6 +36,7 @@ from twinledger.exchange.records import (
     RelationshipEntry,
     SampleRun,
     ShortName,
+    StandardEntry,
     Tally,
     TwinEntry,
     advising,
@@ -55,6 +58,7 @@ _FIRST_VALUES: Final = 3
 _UNITS_MAX: Final = 100
 _FULLER_NAMES_MAX: Final = 32
 _LOSSES_MAX: Final = 100
+_ENTRIES: Final = (TwinEntry, RelationshipEntry, RefusedTwin, StandardEntry)
 _FUTURE: Final = Finding(
     Code.BAD_SAMPLE_TIME, "the time is in the future; is the zone right?", Weight.STOP
 )
@@ -92,6 +96,8 @@ class Staging:
 
     Attributes:
         documents: The DTDL documents, by name.
+        designs: The building models, by file.
+        standard_entries: The entries that a `Standard` turns into records.
         twins: The entries of each twin. A twin may stand in several rows or files.
         refused_twins: The twins that have a refused entry.
         stand_ins: The name and model of the twins whose rows a reader has refused.
@@ -119,6 +125,8 @@ class Staging:
         self.repeated: dict[tuple[str, str, str], list[Position]] = {}
         self.spool: Spool = Spool()
         self.documents: dict[str, bytes] = {}
+        self.designs: dict[str, Design] = {}
+        self.standard_entries: list[StandardEntry] = []
         self.twins: dict[str, list[TwinEntry]] = {}
         self.refused_twins: set[str] = set()
         self.relationships: dict[tuple[str, str, str], Position] = {}
@@ -144,7 +152,17 @@ class Staging:
     @property
     def item_count(self) -> int:
         """How much has been read so far."""
-        return self.sample_count + len(self.twins) + len(self.relationships) + len(self.documents)
+        parts = self.twins, self.relationships, self.documents, self.standard_entries
+        return self.sample_count + sum(map(len, parts))
+
+    def remarks_only(self, now_us: int) -> "Staging":
+        """Returns a new staging that has only this one's notes, counts and refusals."""
+        other = Staging(self._limits, now_us, self._entries_max)
+        other.accounts, other.gaps = deepcopy(self.accounts), self.gaps
+        other.notes, other.losses = self.notes.copy(), self.losses.copy()
+        for refusal in self.spool.refusals():
+            other.add(refusal)
+        return other
 
     def add(self, record: Record) -> None:
         """Takes in one record.
@@ -166,12 +184,16 @@ class Staging:
                 self._add_earlier_models(record)
             case ModelDocument(name, content):
                 self._add_document(name, content)
+            case Design():
+                self.designs[record.file] = record
+            case StandardEntry():
+                self.standard_entries.append(record)
             case RefusedTwin(entry):
                 with suppress(LedgerError):  # its row is refused already
                     self.stand_ins.setdefault(self.naming.twin_id(entry.id), entry)
             case _:
                 self._add_remark(record)
-        self._entry_count += type(record) in (TwinEntry, RelationshipEntry, RefusedTwin)
+        self._entry_count += type(record) in _ENTRIES
         self._check_size()
 
     def _add_remark(self, record: Refusal | Loss | Gaps | Note | ShortName) -> None:

@@ -47,8 +47,16 @@ _OPENED: Final = (
 )
 
 
-class Omission(Enum):
-    """The things that an export may leave out. Each has a plural noun phrase and a reason."""
+class Reason(Enum):
+    """Things that an export leaves out: a plural noun phrase, and why. A format may add its own."""
+
+    def __init__(self, what: str, why: str) -> None:
+        self.what = what
+        self.why = why
+
+
+class Omission(Reason):
+    """The things that an export of a whole ledger may leave out."""
 
     READ_RESTRICTIONS = "twins whose rights restrict reading", _OPENED
     UNSEEN_POLICIES = "twins with hidden rights, which may restrict reading", _OPENED
@@ -90,10 +98,6 @@ class Omission(Enum):
     LONG_CELLS = "values of more than 32,767 characters", "no cell holds them; theirs says so"
     LONG_INTEGERS = "number formats of integers with over 15 digits", "they are exact, as text"
 
-    def __init__(self, what: str, why: str) -> None:
-        self.what = what
-        self.why = why
-
 
 @frozen
 class LeftOut:
@@ -115,11 +119,11 @@ class LeftOut:
         return f"{self.what}: {self.number:,} ({self.why})"
 
 
-def left_out_of(counts: Counter[Omission]) -> tuple[LeftOut, ...]:
-    """Returns the omissions that occurred, in the order of `Omission`."""
+def left_out_of(counts: Counter[Reason]) -> tuple[LeftOut, ...]:
+    """Returns the omissions that occurred, first in the order of `Omission`."""
     return tuple(
         LeftOut(each.name.lower(), each.what, counts[each], each.why)
-        for each in Omission
+        for each in dict.fromkeys([*Omission, *counts])
         if counts[each]
     )
 
@@ -146,7 +150,7 @@ class Source:
 
 
 def description_of(
-    source: Source, counts: Mapping[str, int], left_out: Counter[Omission]
+    source: Source, counts: Mapping[str, int], left_out: Counter[Reason]
 ) -> dict[str, Any]:
     """Returns the JSON in which every format says what it is."""
     return {

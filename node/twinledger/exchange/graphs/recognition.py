@@ -18,12 +18,16 @@ from twinledger.ledger.errors import Code, LedgerError
 
 if TYPE_CHECKING:
     from twinledger.dtdl import parser
+    from twinledger.exchange.epcis import reading as epcis
+    from twinledger.exchange.fhir import reading as fhir
     from twinledger.exchange.graphs import azure, azure_sheets, ditto
     from twinledger.exchange.tables.workbooks import sheets
 else:
     parser = deferred("twinledger.dtdl.parser")
     azure = deferred("twinledger.exchange.graphs.azure")
     azure_sheets = deferred("twinledger.exchange.graphs.azure_sheets")
+    epcis = deferred("twinledger.exchange.epcis.reading")
+    fhir = deferred("twinledger.exchange.fhir.reading")
     ditto = deferred("twinledger.exchange.graphs.ditto")
     sheets = deferred("twinledger.exchange.tables.workbooks.sheets")
 
@@ -40,14 +44,14 @@ _OF_AAS: Final = frozenset(
     {"assetAdministrationShells", "submodels", "conceptDescriptions", "modelType"}
 )
 _UNREAD: Final = {
-    "resourceType": "FHIR in JSON",
     "geometry": "GeoJSON",
     "@graph": "RDF in JSON-LD",
     "bn": "SenML in JSON",
 }
 """Other formats, by a key that they have."""
 _KNOWN: Final = (
-    "DTDL, Azure Digital Twins (Explorer's export or an import job), Ditto things and AAS"
+    "DTDL, Azure Digital Twins (Explorer's export or an import job), Ditto things, AAS, EPCIS and"
+    " FHIR"
 )
 
 
@@ -116,6 +120,11 @@ def _read_json(path: Path, name: str) -> Iterator[Record]:
     rest = json_values(path, name)
     start, first = next(rest)
     values = chain([(start, first)], rest)
+    one = first[0] if isinstance(first, list) and first else first
+    if isinstance(one, dict) and "resourceType" in one:
+        return _noted(name, "FHIR resources", fhir.read_fhir(values))
+    if isinstance(one, dict) and _is_epcis(one):
+        return _noted(name, "EPCIS events", epcis.read_epcis(values))
     if parser.is_meant_as_dtdl(first[:1] if isinstance(first, list) else first):
         return _noted(name, "DTDL models", _models(values, start))
     if isinstance(first, dict) and azure.GRAPH in first:
@@ -139,6 +148,13 @@ def _read_json(path: Path, name: str) -> Iterator[Record]:
     else:
         raise LedgerError(Code.FILE_UNREADABLE, _unknown(name, item))
     return _noted(name, what, chain(records, notes))
+
+
+def _is_epcis(value: dict[str, Any]) -> bool:
+    """Returns whether it is a document, the answer to a query, or a single event."""
+    kind = str(value.get("type") or value.get("isA"))
+    is_event = kind.endswith("Event") and "eventTime" in value
+    return is_event or "epcisBody" in value or kind in ("EPCISDocument", "EPCISQueryDocument")
 
 
 def _unknown(name: str, item: Any) -> str:

@@ -12,17 +12,19 @@ from twinledger.exchange.writers.archive import ArchiveWriter
 from twinledger.exchange.writers.azure import AzureWriter
 from twinledger.exchange.writers.csv_files import FOLDER_FILES, CsvFileWriter, CsvFolderWriter
 from twinledger.exchange.writers.workbook import WorkbookWriter
-from twinledger.exchange.writers.writer import Writer
+from twinledger.exchange.writers.writer import Output
 from twinledger.files import platform
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 
-_FORMATS: Final[dict[str, tuple[str, type[Writer]]]] = {
+_FORMATS: Final[dict[str, tuple[str, type[Output]]]] = {
     "archive": (".zip", ArchiveWriter),
     "azure": (".ndjson", AzureWriter),
     "xlsx": (".xlsx", WorkbookWriter),
     "csv": (".csv", CsvFileWriter),
+    "epcis": ("", Output),  # their endings would not tell them from other JSON
+    "fhir": ("", Output),
 }
 _SCRATCH: Final = ".export-"
 FORMAT_NAMES: Final = tuple(_FORMATS)
@@ -49,7 +51,7 @@ class Destination:
             self._check_free()
 
     @contextmanager
-    def writer(self, source: Source) -> Iterator[Writer]:
+    def writer(self, source: Source) -> Iterator[Output]:
         """Yields a writer in a hidden folder; the caller calls `finish`. Then the file is moved.
 
         Raises:
@@ -125,8 +127,8 @@ class Destination:
 
 def _format_of(path: Path) -> str:
     for name, (suffix, _) in _FORMATS.items():
-        if path.suffix.lower() == suffix:
+        if path.suffix.lower() == suffix != "":
             return name
-    suffixes = ", ".join(suffix for suffix, _ in _FORMATS.values())
+    suffixes = ", ".join(suffix for suffix, _ in _FORMATS.values() if suffix)
     detail = f"the name {path} does not tell the format; end it in {suffixes}, or add --format"
     raise LedgerError(Code.BAD_REQUEST, detail)

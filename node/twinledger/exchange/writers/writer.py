@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple
 
-from twinledger.exchange.archive.manifest import Omission, Source, description_of
+from twinledger.exchange.archive.manifest import Reason, Source, description_of
 from twinledger.exchange.records import EarlierModels
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.v1.model_pb2 import Model
@@ -45,22 +45,17 @@ class HourOfSamples(NamedTuple):
     values: Sequence[CanonicalValue]
 
 
-class Writer(ABC):
-    """Writes one export. Its methods are called in the order in which they stand here.
+class Output:
+    """The file of one export, and what is known about its content.
 
     Attributes:
         path: The file or folder that it creates, in a folder that it may use for temporary files.
         source: The state that is exported.
         counts: How many models, twins, relationships, samples and updates it has written.
         left_out: What the export lacks. The caller adds to it too.
-        has_relationship_properties: Whether a relationship has any. The caller sets it.
         has_private_samples: Whether it has written any.
         open_files: What must be closed, whether or not the export is finished.
     """
-
-    holds_samples: ClassVar[bool] = False
-    holds_history: ClassVar[bool] = False
-    holds_earlier_models: ClassVar[bool] = False
 
     def __init__(self, path: Path, source: Source) -> None:
         self.path = path
@@ -68,12 +63,24 @@ class Writer(ABC):
         self.counts: dict[str, int] = dict.fromkeys(
             ("models", "twins", "relationships", "samples", "updates"), 0
         )
-        self.left_out: Counter[Omission] = Counter()
-        self.has_relationship_properties: bool = False
+        self.left_out: Counter[Reason] = Counter()
         self.has_private_samples: bool = False
         self.open_files: ExitStack = ExitStack()
 
-    def begin(self, models: Mapping[str, Model]) -> None:  # noqa: B027 - most need no models yet
+
+class Writer(Output, ABC):
+    """Writes a whole ledger. Its methods are called in the order in which they stand here.
+
+    Attributes:
+        has_relationship_properties: Whether a relationship has any. The caller sets it.
+    """
+
+    holds_samples: ClassVar[bool] = False
+    holds_history: ClassVar[bool] = False
+    holds_earlier_models: ClassVar[bool] = False
+    has_relationship_properties: bool = False
+
+    def begin(self, models: Mapping[str, Model]) -> None:
         """Takes all registered models, by id."""
 
     def admit(self, twin: ExportedTwin) -> bool:  # noqa: ARG002 - most formats take every twin

@@ -1,0 +1,25 @@
+"""What the exports of EPCIS and FHIR are given. They choose for themselves what they read."""
+
+from typing import NamedTuple
+
+from twinledger.client.connection.session import Session
+from twinledger.client.exporting.result import ExportProgress
+from twinledger.client.reading.past import Past
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.exchange.writers.writer import Output
+
+
+class DocumentExport(NamedTuple):
+    """One export in an industry's format.
+
+    Attributes:
+        output: The file to write, with the height to read at, the prefix and the counts.
+        suffix: The ending of the name that the user chose, in lower case.
+    """
+
+    session: Session
+    reads: Reads
+    past: Past
+    output: Output
+    suffix: str
+    progress: ExportProgress

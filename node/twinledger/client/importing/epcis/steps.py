@@ -1,0 +1,7 @@
+"""Imports EPCIS."""
+
+from twinledger.client.importing.standard import Standard
+
+
+class EpcisImport(Standard):
+    """Imports EPCIS."""

@@ -1,0 +1,55 @@
+"""The part of an import that is particular to EPCIS or FHIR.
+
+What an event or a resource means depends on the ledger: on earlier events, or on a patient's
+pseudonym. So these entries become records only when they are compared, and again each time.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from twinledger.client.connection.session import Session
+from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.delivery import Delivery
+from twinledger.client.importing.plan import Choices
+from twinledger.client.importing.staging import Staging
+from twinledger.client.plans.writer import Writer
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.exchange.records import StandardEntry
+
+
+class Client(NamedTuple):
+    """The parts of a client that an import uses."""
+
+    session: Session
+    writer: Writer
+    reads: Reads
+
+
+class Standard(ABC):
+    """The entries of one import. `stage` and `compare` run for each comparison, and write nothing.
+
+    A plan may be run by another client than the one that made it, so each method gets its client.
+    """
+
+    def __init__(
+        self, entries: Sequence[StandardEntry], choices: Choices, timeout_seconds: float | None
+    ) -> None:
+        self.entries = entries
+        self.choices = choices
+        self.timeout_seconds = timeout_seconds
+
+    @abstractmethod
+    async def stage(self, client: Client, staging: Staging) -> None:
+        """Adds the twins, relationships and samples of the entries to a new staging."""
+
+    @abstractmethod
+    async def compare(self, client: Client, comparison: Comparison) -> None:
+        """Plans what records cannot say, once those are compared."""
+
+    async def send_first(self, client: Client, delivery: Delivery) -> None:  # noqa: B027
+        """Sends what must be in the ledger before any of the comparison's writes."""
+
+    @abstractmethod
+    async def send_last(self, client: Client, delivery: Delivery) -> None:
+        """Sends the rest, after samples and corrections and before retirements."""

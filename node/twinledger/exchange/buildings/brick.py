@@ -1,0 +1,11 @@
+"""Reads brick."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from twinledger.exchange.records import Record
+
+
+def read_brick(path: Path, name: str) -> Iterator[Record]:
+    """Yields the records of a file."""
+    raise NotImplementedError
