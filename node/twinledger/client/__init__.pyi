@@ -22,6 +22,8 @@ from twinledger.client.delivery.recording import RecordingError as RecordingErro
 from twinledger.client.delivery.recording import Unrecorded as Unrecorded
 from twinledger.client.delivery.window import TransactionResult as TransactionResult
 from twinledger.client.exporting.result import Export as Export
+from twinledger.client.importing.design_revisions import DesignRevision as DesignRevision
+from twinledger.client.importing.design_revisions import ElementChange as ElementChange
 from twinledger.client.importing.plan import ImportAccount as ImportAccount
 from twinledger.client.importing.plan import ImportCounts as ImportCounts
 from twinledger.client.importing.plan import ImportLines as ImportLines

@@ -15,7 +15,7 @@ _START_BYTES: Final = 8192
 
 
 class Format(Enum):
-    """A format that may hold tables, or a building model."""
+    """A format that may hold tables."""
 
     TEXT = auto()
     PARQUET = auto()
@@ -29,8 +29,6 @@ class Format(Enum):
     """One file in gzip, bzip2 or xz."""
     PACKAGE = auto()
     """A zip or tar file."""
-    IFC = auto()
-    TURTLE = auto()
 
 
 class Unread(NamedTuple):
@@ -50,6 +48,13 @@ _SAVE: Final = "save it as xlsx or CSV"
 _ASK: Final = "get the data as CSV or xlsx from the program that made it"
 _LIST: Final = "export a list of its parts as CSV or xlsx, and import that as a register"
 _RDF: Final = "convert its classes to DTDL, and its individuals to CSV"
+_ALONE: Final = "import it on its own"
+IFC: Final = Unread("an IFC building model", _ALONE)
+TURTLE: Final = Unread("RDF in Turtle", f"{_ALONE} if it is Brick, or else {_RDF}")
+_FHIR: Final = Unread("FHIR in JSON", _ALONE)
+_EPCIS: Final = Unread("EPCIS in JSON", _ALONE)
+OF_INDUSTRIES: Final = (IFC, TURTLE, _FHIR, _EPCIS)
+"""They have readers of their own."""
 _BY_BYTES: Final[dict[bytes, Format | Unread]] = {
     COMPOUND_START + rb"|\x09\x08[\x04-\x14]\0": Format.XLS,
     rb"PAR1.{0,3}[\0-\x1f\x7f-\xa0]": Format.PARQUET,
@@ -87,11 +92,11 @@ _BY_BYTES: Final[dict[bytes, Format | Unread]] = {
 }
 _PROLOG: Final = r"(?:<\?[^>]*+>\s*+|(?><!--.*?-->)\s*+)*+"
 _BY_TEXT: Final[dict[str, Format | Unread]] = {
-    r"ISO-10303-21;.*FILE_SCHEMA[\s(]*'IFC": Format.IFC,
+    r"ISO-10303-21;.*FILE_SCHEMA[\s(]*'IFC": IFC,
     r"(?=<).*<ifcXML": Unread("an IFC model in XML", "save it as .ifc"),
     r"ISO-10303-21;": Unread("a STEP or IFC model", _LIST),
     r"(?:#[^\n]*+\s*+)*+(@?prefix\s+[\w.-]*:\s*<|@base\s+<|<https?://[^\s>]+>\s+(<http|a\s))": (
-        Format.TURTLE
+        TURTLE
     ),
     _PROLOG + r"<(\w+:)?Workbook\b[^>]*office:spreadsheet": Format.EXCEL_XML,
     _PROLOG + r"<office:document\b[^>]*opendocument\.spreadsheet": Format.FLAT_ODS,
@@ -99,8 +104,12 @@ _BY_TEXT: Final[dict[str, Format | Unread]] = {
         Format.HTML
     ),
     _PROLOG + r"<(!doctype )?rdf:RDF": Unread("RDF in XML", _RDF),
+    _PROLOG + r"<(\w+:)?EPCIS": Unread("EPCIS in XML", "convert it to EPCIS 2.0 in JSON"),
+    _PROLOG + r"<\w+\s[^>]*hl7\.org/fhir": Unread("FHIR in XML", "export it as JSON"),
     _PROLOG + r"<UANodeSet": Unread("an OPC UA node set in XML", _LIST),
     r"<\?xml|<!doctype|<[\w:]++[^>]*\sxmlns|<[\w:]++[^>]*+>\s*<\w[^>]*+>.*</": Unread("XML"),
+    r'(?=[{[]).*"resourceType"\s*:': _FHIR,
+    r'(?=[{[]).*("(epcisBody|eventTime)"\s*:|"EPCIS(Query)?Document"|epcis-context)': _EPCIS,
     r'\{\s*"|\[\s*\{': Unread("JSON"),
     r"MIME-Version:": Unread("a mail or a web archive (MHTML)", _SAVE),
     r"ID;P[^\n]*\n[A-Z];[A-Z][^\n]*\n.*\nC;[XY]\d": Unread("a SYLK spreadsheet", _SAVE),

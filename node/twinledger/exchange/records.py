@@ -3,9 +3,11 @@
 Ids and paths are the file's own names. The import escapes them (``ledger.escapes``).
 """
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum, auto
+from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.inputs.findings import Finding, Weight
@@ -351,10 +353,17 @@ class Design(NamedTuple):
     Attributes:
         file: What messages call the file, as in the positions of its entries.
         top: The first segment of all paths that the reader fills, such as "ifc".
+        path: Where the file is while it is read. `sources` fills it in.
     """
 
     file: str
     top: str
+    path: Path = Path()
+
+    @property
+    def base_name(self) -> str:
+        """The file's name without its folder or package."""
+        return re.split(r"[\\/:]", self.file)[-1]
 
 
 class StandardEntry(NamedTuple):

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, TypeAlias
 
 from twinledger.exchange.archive.reading import is_archive, read_archive
-from twinledger.exchange.formats import Format, format_of
+from twinledger.exchange.formats import IFC, TURTLE, Format, format_of
 from twinledger.exchange.graphs.recognition import read_graph
 from twinledger.exchange.packages import Scratch, files_in, is_tar
-from twinledger.exchange.records import Loss, ModelDocument, Note, Record
+from twinledger.exchange.records import Design, Loss, ModelDocument, Note, Record
 from twinledger.exchange.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.exchange.tables.reading import read_arrow, read_table
 from twinledger.exchange.temporary import TemporaryFolder, delete_abandoned
@@ -93,8 +93,9 @@ def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
     if is_archive(path):
         return read_archive(path, name)
     form = format_of(path, name)
-    if form in (Format.IFC, Format.TURTLE):
-        return (ifc.read_ifc if form is Format.IFC else brick.read_brick)(path, name)
+    if form in (IFC, TURTLE):
+        model = (ifc.read_ifc if form is IFC else brick.read_brick)(path, name)
+        return (it._replace(path=path) if isinstance(it, Design) else it for it in model)
     if form is Format.COMPRESSED or (form is Format.PACKAGE and mapping.table):
         return _read_members(path, name, mapping)
     sheet = None if mapping.sheet == ALL_SHEETS else mapping.sheet
@@ -136,8 +137,10 @@ def _read_package(path: Path, name: str, mapping: TableMapping) -> Iterator[Reco
 
 def _are_metadata(documents: Iterable[bytes], mapping: TableMapping) -> bool:
     """Broken JSON may be meant as DTDL, but not if it names no model and tables are expected."""
+    documents = [*documents]
+    are_events = any(b"epcis" in each for each in documents)  # a long one was not read to its end
     names_a_model = any(b"dtmi:" in each.replace(b"\0", b"") for each in documents)  # also UTF-16
-    return bool(mapping.given()) and not names_a_model
+    return (bool(mapping.given()) or are_events) and not names_a_model
 
 
 def _read_members(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:

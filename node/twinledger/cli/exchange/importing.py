@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from twinledger.cli.content.arguments import private_series_options
+from twinledger.cli.content.arguments import checked_readers, private_series_options
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import allow_commands_option, ignore_rules_option, public_option
@@ -16,7 +16,7 @@ from twinledger.cli.shell.options import FILE, FilesArgument
 from twinledger.cli.shell.output import print_json, progress_bar, wants_json, warnings_json
 from twinledger.cli.shell.table_options import table_options
 from twinledger.client import Code, ImportPlan, ImportResult, LedgerError
-from twinledger.client.internal.writing import OnConflict
+from twinledger.client.internal.writing import OnConflict, parties_of
 from twinledger.exchange.questions import FileAmbiguous
 from twinledger.exchange.tables.mapping import (
     TABLE_OPTIONS,
@@ -73,6 +73,36 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
     help="Where to list the refused rows. [default: the first file's name with .refused.csv]",
 )
 @click.option("--save-mapping", type=FILE, help="Save the options for tables, for --mapping.")
+@click.option(
+    "--design",
+    default="",
+    metavar="NAME",
+    help="For IFC and Brick: the design that the file begins or revises. Default: the one that has"
+    " its elements, or else the file's name.",
+)
+@click.option(
+    "--attach-for",
+    multiple=True,
+    callback=lambda _ctx, _option, texts: checked_readers(texts),
+    metavar="READER",
+    help="For IFC and Brick: attach the file itself, for your member and this reader, such as"
+    " member:contractor or everyone. Repeat it for more.",
+)
+@click.option(
+    "--party",
+    "parties",
+    multiple=True,
+    callback=lambda _ctx, _option, texts: parties_of(texts),
+    metavar="ID=MEMBER",
+    help="For EPCIS: the member that a party or location stands for. Repeat it for more.",
+)
+@click.option(
+    "--source",
+    default="",
+    metavar="NAME",
+    help="For FHIR: a public name for the system that the files come from, if your member imports"
+    " from several.",
+)
 @private_series_options
 @ignore_rules_option
 @public_option

@@ -64,6 +64,9 @@ def _words(options: dict[str, Any]) -> Iterator[str]:
         if given is True:
             yield _flag(key)
         elif given is not False and given not in (None, "") and (key, given) not in _DEFAULTS:
+            if isinstance(given, dict):
+                yield from _words({key: [f"{name}={it}" for name, it in given.items()]})
+                continue
             for value in given if isinstance(given, tuple | list) else [given]:
                 yield from (
                     _flag(key),

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.client.importing.accounts import Accounts
 from twinledger.client.importing.corrections import PlannedCorrections
+from twinledger.client.importing.design_revisions import DesignRevision
 from twinledger.client.importing.findings import Problems, cause_and_detail
 from twinledger.client.importing.lookups import ModelLibrary
 from twinledger.client.importing.naming import is_defined, rename_advice, renames
@@ -84,6 +85,11 @@ class Comparison:
         models: The model of each twin that exists or will be created, unless it is refused.
         refused_twins: The twins that will not be created or changed.
         types: By twin, the type in a table that was taken for the short name of a model.
+        revised: The elements of building models whose values the files replace without a conflict,
+            each with the first segment of their paths.
+        differences: What changes in each of them, in words.
+        revisions: How each building model changes.
+        firsts: The operations that come first and in order: a design's index, and removals.
         creations: The operations that create twins.
         stages: Those that lead twins along their routes, each list before its stage's samples.
         changes: Those that need the twins: updates and relationships.
@@ -114,6 +120,10 @@ class Comparison:
             it.id: it.model for it in existing.values() if it.id not in self.refused_twins
         }
         self.types: dict[str, str] = {}
+        self.revised: dict[str, str] = {}
+        self.differences: dict[str, list[str]] = {}
+        self.revisions: list[DesignRevision] = []
+        self.firsts: list[Write] = []
         self.creations: list[Write] = []
         self.stages: list[tuple[int, list[Write]]] = []
         self.changes: list[Write] = []
@@ -279,7 +289,7 @@ class Comparison:
         """Returns the existing twins whose properties or samples the plan depends on."""
         named = {*self.staging.twins, *(twin_id for twin_id, _ in self.staging.series)}
         named.update(source for source, _, _ in self.staging.described)
-        return [each for each in self.existing if each in named]
+        return [each for each in self.existing if each in named or self.staging.designs]
 
     def plan(self, writes: list[Write], write: Write) -> None:
         """Adds an operation to one of the lists."""

@@ -58,7 +58,8 @@ class PlannedCorrections:
         """Returns the first few changes in words."""
         texts = (
             f"{position}: {self._names[key]} at {Timestamp(change.time_us).isoformat()} from"
-            f" {value_text(change.old)} to {value_text(change.new)}"
+            f" {value_text(change.old)} to "
+            + ("nothing" if change.withdrawn else value_text(change.new))
             for key, each in self._planned.items()
             for position, change in each
         )

@@ -91,6 +91,7 @@ def transactions_of(writes: Iterable[Write], limits: Limits) -> Iterator[Sequenc
 def planned_transactions(comparison: Comparison) -> Iterator[list[Operation]]:
     """Yields the transactions that rules will see, in an order that `Importer` could send."""
     packer = SamplePacker(comparison.staging, comparison.limits)
+    yield from ([each.message()] for each in comparison.firsts)
     for stage, writes in comparison.stages:
         yield from ([each.message()] for each in writes)
         if stage != PRESENT:

@@ -41,6 +41,7 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.consent import consenting
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.temporary import TemporaryFolder
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
@@ -73,6 +74,9 @@ class Importer:
         mapping = saved.merged(TableMapping.of(options))
         staging = await self._read(sources, mapping.given() | choices._asdict())
         standard = self._standard(staging, choices)
+        _check_options(staging, choices)
+        if standard:
+            standard.model = mapping.model or ""
         request = Request(staging, mapping.model or "", choices, mapping.label, standard)
         return await self._compare(request, Journal(self.session.chain_id).mark())
 
@@ -138,6 +142,7 @@ class Importer:
     async def _read(self, sources: Iterable[object], options: Mapping[str, object]) -> Staging:
         """Reads all sources in a thread, which ends soon after this call is cancelled."""
         staging = Staging(self.session.limits, self.session.time.now_us, self.entries_max)
+        staging.copies = TemporaryFolder() if options["attach_for"] else None
         is_cancelled = threading.Event()
         work = asyncio.to_thread(read_sources, sources, options, staging, is_cancelled)
         reading = asyncio.ensure_future(work)
@@ -186,6 +191,7 @@ class Importer:
             if standard:
                 await standard.send_first(client, delivery)
             await delivery.send(work.models, in_order=True)
+            await delivery.send(transactions_of(comparison.firsts, limits), in_order=True)
             await delivery.send_stages(comparison)
             await delivery.send_graph(comparison)
             await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())
@@ -199,6 +205,8 @@ class Importer:
                     on_corrected=partial(delivery.note_recorded, "corrections"),
                 )
                 await corrector.run(map(Wanted, changes))
+            for attachment in work.attachments:
+                await attachment.send(client, work.request.choices, delivery, self.timeout_seconds)
             if standard:
                 await standard.send_last(client, delivery)
             await delivery.send(transactions_of(comparison.retirements, limits))
@@ -209,6 +217,17 @@ class Importer:
             replace(each, actions=self.history.actions(each.rule)) for each in result.firings
         )
         return replace(result, firings=tuple(firings))
+
+
+def _check_options(staging: Staging, choices: Choices) -> None:
+    """Raises BAD_REQUEST for an option that no file would heed."""
+    if (choices.design or choices.attach_for) and not staging.designs:
+        raise LedgerError(Code.BAD_REQUEST, "--design and --attach-for need an IFC or Brick file")
+    standard = next((each.standard for each in staging.standard_entries), "")
+    if choices.parties and staging.item_count and standard != "EPCIS":
+        raise LedgerError(Code.BAD_REQUEST, "--party needs an EPCIS file")
+    if choices.source and staging.item_count and standard != "FHIR":
+        raise LedgerError(Code.BAD_REQUEST, "--source needs a FHIR file")
 
 
 def _work_of(plan: ImportPlan) -> Work:

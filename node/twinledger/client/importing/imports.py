@@ -1,7 +1,7 @@
 """`ledger.imports`: brings files and DataFrames into the ledger."""
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from twinledger.arguments.checking import checked_methods
@@ -55,6 +55,10 @@ class Imports:
         keep: Keep | None = None,
         copies: Count = 0,
         ignore_rules: bool = False,
+        design: str = "",
+        attach_for: Iterable[str] = (),
+        parties: Mapping[str, str] | None = None,
+        source: str = "",
         entries_max: Count | None = None,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
@@ -77,6 +81,10 @@ class Imports:
             keep: As in `Twins.record`.
             copies: As in `Twins.record`.
             ignore_rules: As in `Twins.record`.
+            design: The name of the building model that an IFC or Brick file begins or revises.
+            attach_for: Attach that file to its design, for these readers, as in `Contents.attach`.
+            parties: The member that each party or location in EPCIS events stands for.
+            source: A public name for the system that FHIR files come from, if there are several.
             entries_max: The most twins, relationships and series, which stay in memory.
             progress: Called with a stage's name, the number done and the total (0 if unknown).
             timeout_seconds: How long to try each read.
@@ -92,6 +100,9 @@ class Imports:
         policy = _conflict_policy(on_conflict, reason, corrects=correct)
         general = policy, skip_refused, create_missing, reason, public, allow_commands
         choices = Choices(*general, Privacy.of(readers, keep).readers, keep, copies, ignore_rules)
+        choices = choices._replace(
+            design=design, attach_for=tuple(attach_for), parties=dict(parties or {}), source=source
+        )
         importer = self._importer(progress, timeout_seconds, entries_max)
         return await importer.plan(sources, mapping, options, choices)
 

@@ -6,14 +6,17 @@ from contextlib import aclosing
 from itertools import chain
 from typing import Final
 
+from twinledger.client.connection.session import Session
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.model_records import with_needed
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.inputs.fitting import ResolvedModel
 from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.models import CompiledModel, read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
@@ -64,6 +67,13 @@ async def _listed(reads: Reads, twin_ids: Sequence[str]) -> dict[str, TwinSummar
                 break
         position = bisect_left(twin_ids, after + "\0")
     return twins
+
+
+async def incoming_count(session: Session, target: str, timeout_seconds: float | None) -> int:
+    """Returns how many relationships of any member lead to a twin, at least, by one node's word."""
+    request = twin_requests.trace(target, Direction.UPSTREAM, 1, (), MAX_TWINS)
+    trace = await PlainReads(session).trace(request, timeout_seconds)
+    return sum(each.target_id == target for each in trace.relationships) + trace.truncated
 
 
 def whole(twin: TwinSummary | None) -> Twin | None:

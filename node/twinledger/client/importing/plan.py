@@ -1,20 +1,21 @@
 """The plan of an import, and its result."""
 
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from enum import StrEnum
 from itertools import islice
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from twinledger.client.importing.design_revisions import DesignRevision
 from twinledger.client.plans.rehearsing.tally import refusal
 from twinledger.client.private_series.privacy import Keep, Privacy
 from twinledger.client.records.rules import RuleFirings
 from twinledger.exchange.questions import FileAnswer
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.proofs.wording.phrases import plural
 
 ProgressCallback: TypeAlias = Callable[[str, int, int], object]
@@ -71,11 +72,27 @@ class Choices(NamedTuple):
     keep: Keep | None = None
     copies: int = 0
     ignore_rules: bool = False
+    design: str = ""
+    attach_for: tuple[str, ...] = ()
+    parties: Mapping[str, str] = {}
+    source: str = ""
 
     @property
     def privacy(self) -> Privacy:
         """The readers that are asked for. Raises as `Privacy.of`."""
         return Privacy.of(self.readers, self.keep, self.copies)
+
+
+def parties_of(texts: Iterable[str]) -> dict[str, str]:
+    """Reads `Choices.parties` from texts of the form ID=MEMBER, or raises BAD_REQUEST."""
+    parties: dict[str, str] = {}
+    for text in texts:
+        party, _, member = text.rpartition("=")
+        if not (party and member):
+            raise LedgerError(Code.BAD_REQUEST, f"--party takes ID=MEMBER, not {excerpt(text)}")
+        if parties.setdefault(party, member) != member:
+            raise LedgerError(Code.BAD_REQUEST, f"--party gives {excerpt(party)} two members")
+    return parties
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +108,6 @@ class ImportCounts:
         retirements: Twins that are retired.
         corrections: Recorded samples that get another value.
         removed_twins: Elements that a revised building model no longer has.
-        removed_properties: Properties that it no longer has.
         removed_relationships: Relationships that it no longer has, or that an unpacking ends.
         private_values: Private properties.
         files: Attached files.
@@ -106,7 +122,6 @@ class ImportCounts:
     retirements: int = 0
     corrections: int = 0
     removed_twins: int = 0
-    removed_properties: int = 0
     removed_relationships: int = 0
     private_values: int = 0
     files: int = 0
@@ -131,7 +146,6 @@ _NOUNS: Final = {
     "corrections": ("correction",),
     "retirements": ("retirement",),
     "removed_twins": ("removal of an element", "removals of elements"),
-    "removed_properties": ("removal of a property", "removals of properties"),
     "removed_relationships": ("removal of a relationship", "removals of relationships"),
     "private_values": ("private value",),
     "files": ("file",),
@@ -254,6 +268,7 @@ class ImportPlan:
         merged: The repeats, which become one with an earlier row.
         left_out: The rows that are left out and stop nothing, such as footers.
         shortened: The names that do not fit, and what the ledger calls each.
+        revisions: How each IFC or Brick file changes its design.
         answers: The ways past its refusals and conflicts, first those that keep the most data.
     """
 
@@ -278,6 +293,7 @@ class ImportPlan:
     left_out: tuple[ImportLines, ...] = ()
     shortened: Mapping[str, str] = field(default_factory=dict)
     answers: tuple[FileAnswer, ...] = ()
+    revisions: tuple[DesignRevision, ...] = ()
 
     def check(self) -> None:
         """Raises what `Imports.run` would raise before it sends anything.
@@ -324,6 +340,7 @@ class ImportPlan:
 
     def _lines(self) -> Iterator[str]:
         named = ""
+        yield from (line for each in self.revisions for line in each.lines())
         for note in self.notes:  # a file's folder is named only once
             file, is_of_file, rest = note.partition(": ")
             yield f"{Path(file).name}: {rest}" if is_of_file and file == named else note

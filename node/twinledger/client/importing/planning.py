@@ -18,6 +18,8 @@ from twinledger.client.delivery.loads import Batch
 from twinledger.client.importing.answers import answers_for
 from twinledger.client.importing.comparison import Comparison, Write, label_advice
 from twinledger.client.importing.delivery import operations_of, refused_position, transactions_of
+from twinledger.client.importing.designs.attachment import Attachment, plan_attachment
+from twinledger.client.importing.designs.revision import Revisions
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.first_samples import first_samples
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins
@@ -125,6 +127,7 @@ class Work:
     height: int
     models: list[list[Write]]
     comparison: Comparison
+    attachments: list[Attachment]
 
     def write_refused(self, path: Path) -> None:
         """See `ImportPlan.write_refused`."""
@@ -166,6 +169,8 @@ class Planner:
         self._request = request
         self._staging = request.staging
         self._seconds = timeout_seconds
+        self._client = Client(session, writer, reads)
+        self._files: list[Attachment] = []
 
     async def plan(self, mark: str, progress: ProgressCallback | None) -> ImportPlan:
         """Returns the plan. What the SDK would warn of becomes a part of it."""
@@ -173,10 +178,7 @@ class Planner:
         with redirected(warnings.append):
             # The comparison must see the writes that other nodes have acknowledged.
             height = await self._session.linearize(self._seconds)
-            client, standard = (
-                Client(self._session, self._writer, self._reads),
-                self._request.standard,
-            )
+            client, standard = self._client, self._request.standard
             if standard:
                 self._staging = self._request.staging.remarks_only(self._session.time.now_us)
                 await standard.stage(client, self._staging)
@@ -209,13 +211,16 @@ class Planner:
             warnings=tuple(dict.fromkeys([*comparison.warnings, *warnings])),
             on_conflict=request.choices.on_conflict,
             skip_refused=request.choices.skip_refused,
-            _work=Work(request, self._session.chain_id, mark, height, models, comparison),
+            _work=Work(
+                request, self._session.chain_id, mark, height, models, comparison, self._files
+            ),
             corrections=comparison.corrections.examples(),
             allow_commands=request.choices.allow_commands,
             accounts=accounts.totals(),
             merged=accounts.listed(Fate.MERGED),
             left_out=accounts.listed(Fate.LEFT_OUT),
             shortened=dict(staging.naming.shortened),
+            revisions=tuple(comparison.revisions),
         )
         return replace(plan, answers=answers_for(plan, comparison.remedies))
 
@@ -236,6 +241,8 @@ class Planner:
             models = await parse_documents(reads, staging.documents, self._seconds)
         library = ModelLibrary(reads)
         existing = await existing_twins(reads, named, changed, note)
+        designs = Revisions(self._client, staging, existing, self._seconds)
+        await designs.read(self._request.choices.design, agreed.limits.max_relationships)
         comparison = Comparison(
             staging, agreed.limits, self._request.choices.on_conflict, existing, library
         )
@@ -243,6 +250,7 @@ class Planner:
         comparison.is_public = self._request.choices.public
         new = await self._new_models(comparison, models, agreed)
         entries = staging.twins | self._implied_twins(comparison)
+        designs.fit_entries(comparison, entries)
         labels = {entry.model for of_twin in entries.values() for entry in of_twin}
         model_ids = await self._model_ids(comparison, entries, models)
         await library.load(
@@ -263,13 +271,21 @@ class Planner:
             if retired := next((each for each in of_twin if each.retired), None):
                 twins.add_retirement(twin_id, retired)
         relationships = RelationshipComparison(comparison)
-        items = staging.relationships.items()
-        async for key, position in _in_turns(items, note, len(items)):
-            relationships.add(*key, position)
+        steps = designs.relationships(comparison, relationships)
+        async for step in _in_turns(steps, note, len(staging.relationships)):
+            step()
+        await self._conclude(designs, comparison)
         await relationships.warn_of_hubs(self._session, self._seconds)
         await self._compare_samples(comparison, state, note)
         router.plan_writes()
         return [*_model_writes(new, comparison)], comparison
+
+    async def _conclude(self, designs: Revisions, comparison: Comparison) -> None:
+        designs.conclude(comparison)
+        for each in designs.revisions:
+            terms = self._request.choices.attach_for, self._seconds
+            if file := await plan_attachment(self._client, comparison, each, *terms):
+                self._files.append(file)
 
     async def _compare_samples(
         self, comparison: Comparison, state: ConsortiumState, note: Callable[[int], None]
@@ -405,6 +421,7 @@ class Planner:
         creations = () if comparison.new["models"] else comparison.creations
         changes = (each for each in comparison.changes if is_new.isdisjoint(each.twins))
         phases: list[Iterator[Sequence[Write | Batch]]] = [
+            transactions_of(islice(comparison.firsts, _TRIED_MAX), limits),
             transactions_of(islice(creations, _TRIED_MAX), limits),
             transactions_of(islice(changes, _TRIED_MAX), limits),
             packer.packed(each for each in firsts.values() if each[0].twin_id not in is_new),

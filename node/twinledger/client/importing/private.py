@@ -20,7 +20,7 @@ from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Privacy, audience
-from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
+from twinledger.client.reading.series.corrected_hours import FormerSamples
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.samples import Samples, checked_samples
 from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms, by_twin
@@ -142,7 +142,7 @@ class PrivatePlan:
         try:
             with redirected(lambda _: None):
                 samples = await reader.samples(*bounds)
-                former = former_samples(await reader.corrections(*bounds))
+                former = self._staging.former(await reader.corrections(*bounds))
         except LedgerError as error:
             if error.code not in (Code.SERIES_ERASED, Code.SERIES_IS_PRIVATE):
                 raise

@@ -20,7 +20,6 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.corrected_hours import (
     FormerSamples,
     corrections_of_hours,
-    former_samples,
     hour_key,
 )
 from twinledger.client.reading.series.filled_hours import hour_of
@@ -68,7 +67,7 @@ class RecordedHours:
         """Returns the samples that corrections have taken out of some hours."""
         hours = {(series.path, start): each for start, each in totals.items() if each.revisions}
         corrections = await corrections_of_hours(self._reads, series.twin_id, hours)
-        return former_samples(chain.from_iterable(corrections.values()))
+        return self._comparison.staging.former(chain.from_iterable(corrections.values()))
 
     async def totals(self, series: StagedSeries, hours: list[Hour]) -> dict[int, Totals]:
         """Returns the totals of the hours in a window that ever had samples in the ledger."""

@@ -12,11 +12,9 @@ from twinledger.client.importing.findings import (
     cause_of,
     value_text,
 )
-from twinledger.client.importing.lookups import whole
+from twinledger.client.importing.lookups import incoming_count, whole
 from twinledger.client.operations import Operation
-from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
-from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import Fate, Item, Position, advising
@@ -26,10 +24,9 @@ from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import relationship_name, twin_name
 from twinledger.ledger.untrusted import excerpt
-from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.v1.operation_pb2 import Unrelate
 
-_HUBS_MAX: Final = 20
+HUBS_MAX: Final = 20
 """For so many existing targets, those that gain the most, the incoming relationships are read."""
 _RAISE: Final = "a vote can raise max_relationships"
 _NOT_STORED: Final = "properties of relationships"
@@ -53,8 +50,14 @@ class RelationshipComparison:
         self._incoming = Counter(target for _, _, target in wanted)
         self._gains = Counter[str]()
 
-    def add(self, source: str, name: str, target: str, position: Position) -> None:
-        """Plans one relationship, or refuses it."""
+    def is_stored(self, key: _Key) -> bool:
+        """Returns whether the ledger has a relationship."""
+        return key in self._stored
+
+    def add(
+        self, source: str, name: str, target: str, position: Position, *, is_stated: bool = True
+    ) -> None:
+        """Plans one relationship, or refuses it. The accounts have only those that files state."""
         comparison, key = self._comparison, (source, name, target)
         cause = detail = ""
         planned = comparison.new["relationships"]
@@ -69,7 +72,8 @@ class RelationshipComparison:
                 cause = comparison.with_label_advice(cause, source)
         fate = Fate.NEW if comparison.new["relationships"] > planned else Fate.PRESENT
         repeats = comparison.staging.repeated.get(key, ())
-        comparison.account(Item.RELATIONSHIPS, Fate.REFUSED if cause else fate, repeats)
+        if is_stated:
+            comparison.account(Item.RELATIONSHIPS, Fate.REFUSED if cause else fate, repeats)
         if cause:
             text = " ".join(_cells(key)) + (detail and f": {detail}")
             comparison.refuse(position, cause, text, _cells(key))
@@ -178,11 +182,9 @@ class RelationshipComparison:
         """Warns of targets that have many relationships already. Whose they are is not known."""
         limit = self._comparison.limits.max_relationships
         async with best_effort(session, timeout_seconds):
-            for target, gain in self._gains.most_common(_HUBS_MAX):
-                request = twin_requests.trace(target, Direction.UPSTREAM, 1, (), MAX_TWINS)
-                trace = await PlainReads(session).trace(request, timeout_seconds)
-                count = sum(each.target_id == target for each in trace.relationships)
-                if count + trace.truncated + gain > limit:
+            for target, gain in self._gains.most_common(HUBS_MAX):
+                count = await incoming_count(session, target, timeout_seconds)
+                if count + gain > limit:
                     text = (
                         f"{twin_name(target)} is the target of {count:,} relationships or more, and"
                         f" gains {gain:,}. One member may add {limit:,}; {_RAISE}."

@@ -1,12 +1,15 @@
 """Takes in the records of an import's files, and makes every check that needs no ledger."""
 
+import re
+import shutil
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from operator import le
+from pathlib import Path
 from typing import Any, Final
 
 from twinledger.client.importing.accounts import Accounts
@@ -15,6 +18,7 @@ from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.routes import Route
 from twinledger.client.importing.spool import Hour, Spool
 from twinledger.client.private_series.privacy import Privacy
+from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
 from twinledger.client.samples import are_plain, sample_of
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import (
@@ -42,6 +46,8 @@ from twinledger.exchange.records import (
     advising,
 )
 from twinledger.exchange.tables.asking.remedies import Remedies
+from twinledger.exchange.temporary import TemporaryFolder
+from twinledger.files.user_files import errors_naming
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.positions import check_positions
 from twinledger.inputs.times import SECONDS_OR_MILLISECONDS
@@ -51,6 +57,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.values import from_wire
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.twins.series.corrections import Correction
 
 _NOTES_MAX: Final = 40
 _FIRST_RUNS_MAX: Final = 8
@@ -97,6 +104,7 @@ class Staging:
     Attributes:
         documents: The DTDL documents, by name.
         designs: The building models, by file.
+        copies: Where their files are kept, if they are to be attached.
         standard_entries: The entries that a `Standard` turns into records.
         twins: The entries of each twin. A twin may stand in several rows or files.
         refused_twins: The twins that have a refused entry.
@@ -110,6 +118,7 @@ class Staging:
         private: The series that it found to be private.
         privacy: The readers that it asks for.
         seen_height: The height of the first comparison. No later erasure is undone.
+        revocable_reason: Samples may return if the reason of their withdrawal begins with this.
         files: The names of the files with samples; an `Hour` has their numbers.
         units: The unit that each of them states. A file is listed once for each of its units.
         sample_count: The number of samples in the spool.
@@ -126,6 +135,7 @@ class Staging:
         self.spool: Spool = Spool()
         self.documents: dict[str, bytes] = {}
         self.designs: dict[str, Design] = {}
+        self.copies: TemporaryFolder | None = None
         self.standard_entries: list[StandardEntry] = []
         self.twins: dict[str, list[TwinEntry]] = {}
         self.refused_twins: set[str] = set()
@@ -137,6 +147,7 @@ class Staging:
         self.private: set[tuple[str, str]] = set()
         self.privacy: Privacy = Privacy(())
         self.seen_height: int = 0
+        self.revocable_reason: str = ""
         self.files: list[str] = []
         self.units: list[str] = []
         self._file_numbers: dict[tuple[str, str], int] = {}
@@ -152,8 +163,8 @@ class Staging:
     @property
     def item_count(self) -> int:
         """How much has been read so far."""
-        parts = self.twins, self.relationships, self.documents, self.standard_entries
-        return self.sample_count + sum(map(len, parts))
+        entries = len(self.twins) + len(self.relationships) + len(self.standard_entries)
+        return self.sample_count + entries + len(self.documents)
 
     def remarks_only(self, now_us: int) -> "Staging":
         """Returns a new staging that has only this one's notes, counts and refusals."""
@@ -163,6 +174,13 @@ class Staging:
         for refusal in self.spool.refusals():
             other.add(refusal)
         return other
+
+    def former(self, corrections: Iterable[Correction]) -> FormerSamples:
+        """Returns the samples that corrections have taken out, and that must not come back."""
+        start = self.revocable_reason
+        return former_samples(
+            it for it in corrections if not (start and it.reason.startswith(start))
+        )
 
     def add(self, record: Record) -> None:
         """Takes in one record.
@@ -185,7 +203,7 @@ class Staging:
             case ModelDocument(name, content):
                 self._add_document(name, content)
             case Design():
-                self.designs[record.file] = record
+                self._add_design(record)
             case StandardEntry():
                 self.standard_entries.append(record)
             case RefusedTwin(entry):
@@ -215,6 +233,15 @@ class Staging:
         if self._entry_count + len(self.series) > (most := self._entries_max):
             detail = f"an import takes at most {most:,} twins, relationships and series"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+    def _add_design(self, design: Design) -> None:
+        if self.copies:  # an unpacked file is soon deleted, and any other may change
+            name = re.sub(r"[^\w .-]", "_", design.base_name, flags=re.ASCII)[-100:].strip(". ")
+            copy = self.copies.path / str(len(self.designs)) / (name or "model")
+            with errors_naming(Path(design.file), Code.FILE_UNREADABLE):
+                copy.parent.mkdir(exist_ok=True)
+                design = design._replace(path=shutil.copyfile(design.path, copy))
+        self.designs[design.file] = design
 
     def _add_earlier_models(self, record: EarlierModels) -> None:
         known = self.earlier_models.get(key := (record.twin, record.series))

@@ -32,6 +32,9 @@ class Standard(ABC):
     A plan may be run by another client than the one that made it, so each method gets its client.
     """
 
+    model: str = ""
+    """The model that the user names for new twins."""
+
     def __init__(
         self, entries: Sequence[StandardEntry], choices: Choices, timeout_seconds: float | None
     ) -> None:

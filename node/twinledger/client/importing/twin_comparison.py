@@ -159,9 +159,12 @@ class TwinComparison:
 
     def _update(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
         comparison = self._comparison
-        self._check_model(twin, entries)
+        if not (top := comparison.revised.get(twin.id)):  # an element may change its class
+            self._check_model(twin, entries)
         stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
-        values, changed, added = self._values(twin.id, entries), [], 0
+        values, added, differences = self._values(twin.id, entries), 0, list[str]()
+        changed = [(key, _ABSENT) for key in _outdated(stored, values, top)] if top else []
+        differences += (_difference(key, stored.pop(key), _ABSENT) for key, _ in changed)
         for key, value in values.items():
             _refuse_private(twin, key, is_public=comparison.is_public)
             previous = _value_at(stored, key)
@@ -170,7 +173,7 @@ class TwinComparison:
             elif identity(previous) == identity(value):
                 comparison.present["properties"] += 1
                 continue
-            elif not comparison.conflict(
+            elif not _is_revised(key, top) and not comparison.conflict(
                 entries[0].position,
                 "the property has another value in the ledger",
                 f"{_subject(twin.id, key)} is {value_text(previous)}, not {value_text(value)}",
@@ -178,6 +181,9 @@ class TwinComparison:
                 self._differing.add(twin.id)
                 continue
             changed.append((key, value))
+            differences += [_difference(key, previous, value)] if top else []
+        if differences:
+            comparison.differences[twin.id] = differences
         if changed and twin.retired:
             raise _RefusedError("the twin is retired, and takes no changes", "")
         if added and twin.partial:
@@ -273,7 +279,31 @@ def _items(entry: TwinEntry) -> Iterator[tuple[_Key, Any]]:
 
 def _add_changes(changes: Any, values: _Values) -> None:
     for (section, path), value in values.items():
-        changes.append(Change(path=path, section=_SECTIONS[section], set=to_message(value)))
+        if value is _ABSENT:
+            changes.append(Change(path=path, section=_SECTIONS[section], delete=True))
+        else:
+            changes.append(Change(path=path, section=_SECTIONS[section], set=to_message(value)))
+
+
+def _is_revised(key: _Key, top: str | None) -> bool:
+    """Returns whether a path is one that the reader of a building model fills."""
+    return bool(top) and key[0] is Section.REPORTED and key[1].partition("/")[0] in (top, "name")
+
+
+def _outdated(stored: _Values, values: _Values, top: str) -> list[_Key]:
+    """Returns the stored paths of an element that its revised model no longer has."""
+    return [
+        key
+        for key in stored
+        if key not in values
+        and _is_revised(key, top)
+        and not any((key[0], it) in values for it in _paths_above(key[1]))
+    ]
+
+
+def _difference(key: _Key, previous: Any, value: Any) -> str:
+    old, new = ("nothing" if it is _ABSENT else value_text(it) for it in (previous, value))
+    return f"{path_name(key[1])} from {old} to {new}"
 
 
 def _subject(twin_id: str, key: _Key) -> str:

@@ -52,6 +52,7 @@ from twinledger.client.importing.classifying import classify as classify
 from twinledger.client.importing.plan import Choices as Choices
 from twinledger.client.importing.plan import OnConflict as OnConflict
 from twinledger.client.importing.plan import ProgressCallback as ProgressCallback
+from twinledger.client.importing.plan import parties_of as parties_of
 from twinledger.client.importing.private import unseen_periods as unseen_periods
 from twinledger.client.ledger import WINDOW as WINDOW
 from twinledger.client.ledger import planner_of as planner_of

@@ -3,7 +3,7 @@
 import json
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final, TextIO
 
@@ -33,8 +33,23 @@ def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return entries
 
 
-# It lets NaN and long numbers pass, because they spoil only their own property.
-_decode: Final = json.JSONDecoder(object_pairs_hook=_unique_keys).raw_decode
+class Dialect:
+    """How a format reads JSON. NaN and long numbers pass, since they spoil only their property.
+
+    Attributes:
+        decode: Returns the value at an index of a text, and its end.
+    """
+
+    def __init__(self, number: Callable[[str], Any] = float, *, is_private: bool = False) -> None:
+        decoder = json.JSONDecoder(object_pairs_hook=_unique_keys, parse_float=number)
+        self.decode, self._is_private = decoder.raw_decode, is_private
+
+    def near(self, text: str) -> str:
+        """Returns the words that show where a fault is. They quote no private file."""
+        return "" if self._is_private else f" at {excerpt(text)}"
+
+
+_PLAIN: Final = Dialect()
 
 
 def begins_like_json(start: bytes, name: str) -> bool:
@@ -44,7 +59,7 @@ def begins_like_json(start: bytes, name: str) -> bool:
     return is_named_so or _START.match(text) is not None
 
 
-def json_values(path: Path, name: str) -> Iterator[tuple[Position, Any]]:
+def json_values(path: Path, name: str, dialect: Dialect = _PLAIN) -> Iterator[tuple[Position, Any]]:
     """Yields the outermost values of a file. If each is on one line, it holds one at a time.
 
     Raises:
@@ -55,14 +70,16 @@ def json_values(path: Path, name: str) -> Iterator[tuple[Position, Any]]:
             encoding = json.detect_encoding(file.read(4))
         with path.open(encoding=encoding) as stream:
             try:
-                yield from _values_of_stream(stream, name)
+                yield from _values_of_stream(stream, name, dialect)
             except UnicodeDecodeError as error:
                 near = error.object[max(error.start - 12, 0) : error.start + 12].decode("latin-1")
-                detail = f"{name} is not {error.encoding.upper()} at {excerpt(near)}"
+                detail = f"{name} is not {error.encoding.upper()}{dialect.near(near)}"
                 raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; save it as UTF-8") from None
 
 
-def _values_of_stream(stream: TextIO, name: str) -> Iterator[tuple[Position, Any]]:
+def _values_of_stream(
+    stream: TextIO, name: str, dialect: Dialect
+) -> Iterator[tuple[Position, Any]]:
     number, has_values = 0, False
     while line := stream.readline(DOCUMENT_CHARACTERS_MAX + 1):
         number += 1
@@ -70,17 +87,17 @@ def _values_of_stream(stream: TextIO, name: str) -> Iterator[tuple[Position, Any
         if not (text := line.strip(_BLANK)):
             continue
         try:
-            value, end = _decode(text)
+            value, end = dialect.decode(text)
         except (ValueError, RecursionError):
             value, end = None, 0
         if end == len(text):
             yield Position(name, number), value
         elif has_values:
-            yield from values_of_text(line, Position(name, number))
+            yield from values_of_text(line, Position(name, number), dialect)
         else:
             line += stream.read(DOCUMENT_CHARACTERS_MAX + 1 - len(line))
             check_size(len(line), name)
-            yield from values_of_text(line, Position(name, number))
+            yield from values_of_text(line, Position(name, number), dialect)
         has_values = True
 
 
@@ -92,22 +109,26 @@ def check_size(size: int, name: str) -> None:
         raise LedgerError(Code.FILE_TOO_LARGE, detail)
 
 
-def values_of_text(text: str, start: Position) -> Iterator[tuple[Position, Any]]:
+def values_of_text(
+    text: str, start: Position, dialect: Dialect = _PLAIN
+) -> Iterator[tuple[Position, Any]]:
     """Yields the values that follow each other in a text, or raises FILE_UNREADABLE."""
     position, counted, index = start, 0, 0
     while (blanks := _BLANKS.match(text, index)) and (index := blanks.end()) < len(text):
         position = position._replace(line=position.line + text.count("\n", counted, index))
         counted = index
         try:
-            value, index = _decode(text, index)
+            value, index = dialect.decode(text, index)
         except (ValueError, RecursionError) as error:
-            where, problem = _fault(error, start, position)
+            where, problem = _fault(error, start, position, dialect)
             fields = {"problem": problem}
             raise LedgerError(Code.FILE_UNREADABLE, f"{where}: {problem}", fields=fields) from None
         yield position, value
 
 
-def _fault(error: Exception, start: Position, position: Position) -> tuple[Position, str]:
+def _fault(
+    error: Exception, start: Position, position: Position, dialect: Dialect
+) -> tuple[Position, str]:
     if isinstance(error, _RepeatedKeyError):
         return position, f"in the JSON from here, an object has {excerpt(error.args[0])} twice"
     if isinstance(error, RecursionError):
@@ -119,4 +140,4 @@ def _fault(error: Exception, start: Position, position: Position) -> tuple[Posit
     if not rest or (error.msg.startswith("Unterminated") and "\n" not in rest):
         return start._replace(line=line), "the JSON ends early, so it is truncated"
     reason = error.msg.removesuffix(" at").lower()
-    return start._replace(line=line), f"the JSON is broken at {excerpt(rest)} ({reason})"
+    return start._replace(line=line), f"the JSON is broken{dialect.near(rest)} ({reason})"

@@ -7,7 +7,7 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from twinledger.exchange.graphs.documents import begins_like_json, check_size, json_values
+from twinledger.exchange.graphs.documents import Dialect, begins_like_json, check_size, json_values
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import Note, Position, Record
 from twinledger.files.extras import needing_extra
@@ -19,6 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 if TYPE_CHECKING:
     from twinledger.dtdl import parser
     from twinledger.exchange.epcis import reading as epcis
+    from twinledger.exchange.fhir import json_text as fhir_text
     from twinledger.exchange.fhir import reading as fhir
     from twinledger.exchange.graphs import azure, azure_sheets, ditto
     from twinledger.exchange.tables.workbooks import sheets
@@ -27,6 +28,7 @@ else:
     azure = deferred("twinledger.exchange.graphs.azure")
     azure_sheets = deferred("twinledger.exchange.graphs.azure_sheets")
     epcis = deferred("twinledger.exchange.epcis.reading")
+    fhir_text = deferred("twinledger.exchange.fhir.json_text")
     fhir = deferred("twinledger.exchange.fhir.reading")
     ditto = deferred("twinledger.exchange.graphs.ditto")
     sheets = deferred("twinledger.exchange.tables.workbooks.sheets")
@@ -74,7 +76,8 @@ def read_graph(path: Path, name: str, sheet: str | None = None) -> Iterator[Reco
     if start.startswith(b"PK\x03\x04"):
         return _read_zip(path, name, sheet)
     if begins_like_json(start, name):
-        return _read_json(path, name)
+        may_be_fhir = b'"resourceType"' in start.replace(b"\0", b"")  # also in UTF-16
+        return (may_be_fhir and _read_fhir(path, name)) or _read_json(path, name)
     if _AAS_XML.match(start):
         with needing_extra("exchange"):
             from twinledger.exchange.graphs import aas_files  # noqa: PLC0415
@@ -116,14 +119,31 @@ def _is_aasx(package: zipfile.ZipFile) -> bool:
         return b"/aasx-origin" in stream.read(_START_BYTES)
 
 
+def _read_fhir(path: Path, name: str) -> Iterator[Record] | None:
+    """Reads FHIR, whose decimals keep their digits. Returns None for other JSON."""
+    rest = json_values(path, name, Dialect(fhir_text.WrittenNumber, is_private=True))
+    if not _is_fhir((first := next(rest))[1]):
+        return None
+    return _noted(name, "FHIR resources", fhir.read_fhir(chain([first], rest)))
+
+
+def _first_object(value: Any) -> dict[str, Any]:
+    first = value[0] if isinstance(value, list) and value else value
+    return first if isinstance(first, dict) else {}
+
+
+def _is_fhir(value: Any) -> bool:
+    keys = _first_object(value).keys()
+    return "resourceType" in keys and keys.isdisjoint(("$dtId", "$targetId", "thingId", "@id"))
+
+
 def _read_json(path: Path, name: str) -> Iterator[Record]:
     rest = json_values(path, name)
     start, first = next(rest)
     values = chain([(start, first)], rest)
-    one = first[0] if isinstance(first, list) and first else first
-    if isinstance(one, dict) and "resourceType" in one:
-        return _noted(name, "FHIR resources", fhir.read_fhir(values))
-    if isinstance(one, dict) and _is_epcis(one):
+    if _is_fhir(first) and (records := _read_fhir(path, name)):  # its type stands far down
+        return records
+    if _is_epcis(_first_object(first)):
         return _noted(name, "EPCIS events", epcis.read_epcis(values))
     if parser.is_meant_as_dtdl(first[:1] if isinstance(first, list) else first):
         return _noted(name, "DTDL models", _models(values, start))
@@ -153,7 +173,7 @@ def _read_json(path: Path, name: str) -> Iterator[Record]:
 def _is_epcis(value: dict[str, Any]) -> bool:
     """Returns whether it is a document, the answer to a query, or a single event."""
     kind = str(value.get("type") or value.get("isA"))
-    is_event = kind.endswith("Event") and "eventTime" in value
+    is_event = kind.endswith("Event") and "eventTime" in value and "$dtId" not in value
     return is_event or "epcisBody" in value or kind in ("EPCISDocument", "EPCISQueryDocument")
 
 

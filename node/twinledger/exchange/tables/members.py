@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Final, NamedTuple
 
-from twinledger.exchange.formats import Format, Unread, format_of
+from twinledger.exchange.formats import OF_INDUSTRIES, Format, Unread, format_of
 from twinledger.exchange.packages import MEMBERS_MAX, Scratch, open_zip
 from twinledger.exchange.records import Loss, Record
 from twinledger.exchange.tables.combining import Combination, check_only_one
@@ -76,7 +76,12 @@ class Members:
     ) -> Iterator[Record]:
         """Yields the records of all tables. Raises FILE_AMBIGUOUS if sensors might be mixed."""
         readers = {it.name: partial(read, it.path, self.name_of(it.name)) for it in self.tables}
-        yield from Combination(self._name, "table", readers, self.mapping).records(self._combine)
+        if all(each.format in OF_INDUSTRIES for each in self.tables):
+            for reader in readers.values():
+                yield from reader(self.mapping)
+        else:
+            combination = Combination(self._name, "table", readers, self.mapping)
+            yield from combination.records(self._combine)
         yield from self.losses()
 
     def _in_folder(self, top: Path) -> Iterator[Member]:
@@ -134,6 +139,12 @@ class Members:
         if {"manifest.json", "twins.jsonl"} <= {PurePosixPath(each).name for each in names}:
             detail = f"{self._name} holds an archive of twinledger; import that on its own"
             raise LedgerError(Code.FILE_UNREADABLE, f"{detail}, as the export wrote it")
+        others = (it for it in self.tables if not isinstance(it.format, Unread))
+        if any(it.format in OF_INDUSTRIES for it in self.tables) and all(
+            map(self._describes, others)
+        ):
+            self._keep(lambda it: it.format in OF_INDUSTRIES, "have another format")
+            return
         if len(names) > 1 and all(isinstance(each.format, Unread) for each in self.tables):
             detail = f"{self._name} has no tables and no DTDL files, only"
             files = listed(map(_label, self.tables))

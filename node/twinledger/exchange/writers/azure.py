@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.dtdl.writing import document_of
-from twinledger.exchange.archive.manifest import Omission, Source
+from twinledger.exchange.archive.manifest import Omission, Reason, Source
 from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin, Writer
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.twins.models.describing import all_parts
@@ -101,7 +101,7 @@ class AzureWriter(Writer):
             self._file.write(json.dumps({"Section": section}).encode() + b"\n")
         self._file.write(_line(entry))
 
-    def _entry(self, twin: ExportedTwin, left_out: Counter[Omission]) -> dict[str, Any]:
+    def _entry(self, twin: ExportedTwin, left_out: Counter[Reason]) -> dict[str, Any]:
         if twin.model not in self._components:
             parts = all_parts(twin.model, self._models)
             self._components[twin.model] = [it.path for it in parts if it.kind == "component"]

@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from twinledger.client.internal.writing import Choices, OnConflict
+from twinledger.client.internal.writing import Choices, OnConflict, parties_of
 from twinledger.exchange.option_kinds import REPEATABLE
 from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
@@ -83,6 +83,10 @@ OPTIONS: Final = {
     "create_missing": _Option("Create missing twins", "", _YES),
     "for": _Option("Make its series private, for", "insurer, clinic/nurse"),
     "keep": _Option("Destroy private readings after", "30d or 10y"),
+    "design": _Option("Design that an IFC or Brick file begins or revises"),
+    "attach_for": _Option("Attach that file, for", "contractor, engineer"),
+    "party": _Option("Members for EPCIS parties", "urn:epc:id:pgln:4012345.00000=carrier"),
+    "source": _Option("Public name of the system that FHIR files come from"),
     "ignore_rules": _Option("Make series private that rules read", "", _YES),
     "public": _Option("Publish despite private values or series", "", _YES),
     "allow_commands": _Option("Let old readings command machines", "", _YES),
@@ -192,4 +196,8 @@ def choices_of(texts: forms.Fields) -> Choices:
         ignore_rules=texts.get("ignore_rules") == "yes",
         public=texts.get("public") == "yes",
         allow_commands=texts.get("allow_commands") == "yes",
+        design=forms.one_line(texts.get("design", "")),
+        attach_for=_readers(texts.get("attach_for", "")) or (),
+        source=forms.one_line(texts.get("source", "")),
+        parties=parties_of(texts.get("party", "").replace(",", " ").split()),
     )

@@ -1,0 +1,9 @@
+"""Imports a whole building model, of IFC or Brick, as a design that later files revise.
+
+A design has a twin of its own, whose index lists its elements. Each element names the one design
+that may change it: the first that brought it. An element that a revision lacks is marked as
+removed and not retired, since a retirement is final and the next revision may have it again.
+
+Read in this order: ``index`` (the design's twin), ``choosing`` (which design a file revises),
+``revision`` (what changes), ``links`` (its relationships) and ``attachment`` (the file itself).
+"""

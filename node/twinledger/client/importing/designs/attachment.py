@@ -1,0 +1,82 @@
+"""Attaches a building model's file to its design's twin, unless that has the same already."""
+
+import asyncio
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from twinledger.client.content.contents import Contents
+from twinledger.client.content.opening import Opener
+from twinledger.client.content.staging import Stager
+from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.delivery import Delivery
+from twinledger.client.importing.designs.revision import Revision
+from twinledger.client.importing.plan import Choices
+from twinledger.client.importing.standard import Client
+from twinledger.inputs.findings import Finding
+from twinledger.ledger.content.header import CHUNK_BYTES, Header
+from twinledger.ledger.content.reference import FILE
+
+_NAMES: Final = {"ifc": "model.ifc", "brick": "model.ttl"}
+
+
+class Attachment(NamedTuple):
+    """A file to attach: its twin, its name there, and the import's copy of it."""
+
+    twin_id: str
+    name: str
+    path: Path
+
+    async def send(
+        self, client: Client, choices: Choices, delivery: Delivery, seconds: float | None
+    ) -> None:
+        """Attaches it."""
+        contents = Contents(*client, Opener(client.session, client.reads))
+        receipt = await contents.attach(
+            self.twin_id,
+            self.path,
+            name=self.name,
+            readers=choices.attach_for,
+            copies=choices.copies,
+            timeout_seconds=seconds,
+        )
+        delivery.note_recorded("files", 1, [receipt])
+
+
+async def plan_attachment(
+    client: Client,
+    comparison: Comparison,
+    revision: Revision,
+    asked: tuple[str, ...],
+    seconds: float | None,
+) -> Attachment | None:
+    """Plans a file for some readers. Without any, warns if an attached one becomes outdated.
+
+    Raises:
+        LedgerError: BAD_SUBJECT, BAD_READERS.
+    """
+    design, name = revision.design, _NAMES[revision.file.design.top]
+    contents = design.twin.contents if design.twin else ()
+    stored = [it for it in contents if it.path == f"{FILE}/{name}" and not it.erased]
+    if not asked:
+        if stored and any(it.twins[0] == design.id for it in comparison.firsts):
+            text = f"the file that is attached to {design.name} is of an earlier revision."
+            text += " Add --attach-for READER to replace it."
+            comparison.warnings.append(Finding("ATTACHMENT_OUTDATED", text, twin=design.id))
+        return None
+    opener, path = Opener(client.session, client.reads), revision.file.design.path
+    readers = await Stager(client.writer, opener).readers(asked)
+    if stored and stored[0].readers == readers:
+        (opened,) = await opener.records(stored, seconds, is_past=False)
+        chunks = await asyncio.to_thread(_chunk_hashes, path)
+        if not opened.error and Header.decode(opened.header).chunks == chunks:
+            comparison.present["files"] += 1
+            return None
+    comparison.new["files"] += 1
+    comparison.notes.append(f"{revision.position}: attached as {name}, for {', '.join(readers)}")
+    return Attachment(design.id, name, path)
+
+
+def _chunk_hashes(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return Header.describe(iter(partial(file.read, CHUNK_BYTES), b"")).chunks
