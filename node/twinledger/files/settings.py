@@ -16,7 +16,8 @@ NODE_PREFIX: Final = "TWINLEDGER_"
 MIRROR_PREFIX: Final = "TWINLEDGER_MIRROR_"
 MQTT_PREFIX: Final = "TWINLEDGER_MQTT_"
 KAFKA_PREFIX: Final = "TWINLEDGER_KAFKA_"
-PREFIXES: Final = (MIRROR_PREFIX, MQTT_PREFIX, KAFKA_PREFIX, NODE_PREFIX)
+OPCUA_PREFIX: Final = "TWINLEDGER_OPCUA_"
+PREFIXES: Final = (MIRROR_PREFIX, MQTT_PREFIX, KAFKA_PREFIX, OPCUA_PREFIX, NODE_PREFIX)
 """The first of these with which a variable begins says which program it is for."""
 _NONE: Final = MappingProxyType[str, str]({})
 

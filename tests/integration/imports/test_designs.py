@@ -48,13 +48,13 @@ def test_a_revision_changes_only_what_differs_and_lists_it(command, model, ledge
     second = walls("a", "b", "d", "g") | {"e": {"Width": 240}, "f": {"Width": 200}}
     text = command("import", model("house_v2.ifc", second, upstairs="d"), "-y").stdout
     assert "2 added, 3 changed, 1 removed, 4 unchanged" in text
-    assert f"changed e ({model.id('e')}): ifc/Wall/Width from 200 to 240" in text
-    assert "ifc/Wall/Rating from 30 to nothing" in text
+    assert f"changed e ({model.id('e')}): ifc/sets/Wall/Width from 200 to 240" in text
+    assert "ifc/sets/Wall/Rating from 30 to nothing" in text
     assert "now isContainedIn first floor; no longer isContainedIn ground floor" in text
     assert f"removed c ({model.id('c')})" in text
     assert versions == {each: ledger.twins.get(model.id(each)).version for each in "ab"}
     kept = ledger.twins.get(model.id("f"))
-    assert (kept.reported["built"], "ifc/Wall/Rating" in kept.reported) == (True, False)
+    assert (kept.reported["built"], "ifc/sets/Wall/Rating" in kept.reported) == (True, False)
     assert ("isContainedIn", "sensor") in links(ledger, kept.id)
     assert links(ledger, model.id("d")) == {("isContainedIn", model.id("first floor"))}
     assert ledger.twins.get(model.id("c")).reported["ifc/removed"] is True
@@ -108,7 +108,7 @@ def test_the_elements_of_an_interrupted_import_can_be_removed(model, ledger, mon
     async def stop_half_way(self, comparison):
         comparison.changes.clear()
         await send_graph(self, comparison)
-        raise LedgerError(Code.UNAVAILABLE)
+        raise LedgerError(Code.OVERLOADED)
 
     monkeypatch.setattr(delivery.Delivery, "send_graph", stop_half_way)
     with pytest.raises(LedgerError, match="IMPORT_INCOMPLETE"):
@@ -130,7 +130,7 @@ def test_another_firm_revises_only_with_the_right_and_the_history_names_it(model
             ledger.access.grant(twin_id, f"member:{layout.members[1]}", [Permission.WRITE])
         other.imports.load(revised)
         *_, last = other.twins.history(model.id("b"))
-    assert last.authors == (identity.name,)
+    assert last.origin.authors == (identity.name,)
 
 
 def test_a_storey_takes_more_elements_than_relationships_through_groups(model, ledger):

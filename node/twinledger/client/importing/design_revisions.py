@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.untrusted import shortened
 from twinledger.proofs.wording.phrases import plural
 
@@ -26,7 +27,8 @@ class ElementChange:
     changes: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        title = f"{shortened(self.name, 60)} ({self.id})" if self.name else self.id
+        title = twin_name(self.id)
+        title = f"{shortened(self.name, 60)} ({title})" if self.name else title
         more = len(self.changes) - _CHANGES_MAX
         changes = [*self.changes[:_CHANGES_MAX], *([f"and {more:,} more"] if more > 0 else [])]
         return f"{title}: {'; '.join(changes)}" if changes else title

@@ -432,7 +432,7 @@ class Planner:
             if rejection and rejection.code is not Code.RULE_TOO_COSTLY:  # that is sent in parts
                 _refuse(comparison, writes, rejection)
         samples = [each for stretch in firsts.values() for each in stretch]
-        for writes in (comparison.creations, comparison.changes, samples):
+        for writes in (comparison.doubtful, comparison.changes, samples):
             comparison.warnings += await self._doubts(writes)
 
     async def _doubts(self, writes: Sequence[Write | Batch]) -> list[Finding]:

@@ -1,17 +1,21 @@
 """Decides which twins to create, and which properties of existing twins to set."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
+from itertools import chain
+from operator import itemgetter
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.delivery.lateness import date_update
 from twinledger.client.importing.comparison import Comparison, Write, identity
 from twinledger.client.importing.findings import cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
-from twinledger.client.operations import Change, Operation
+from twinledger.client.operations import Operation
+from twinledger.client.plans.doubts import degrees_of
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.wire import to_message
+from twinledger.client.wire import fill_scalar, to_message
 from twinledger.exchange.records import (
     Fate,
     Item,
@@ -35,6 +39,7 @@ _SECTIONS: Final = {
 }
 _SLOTS: Final = {each: Slot(each.value) for each in _SECTIONS}
 _ABSENT: Final = object()
+_PLAIN_TYPES: Final = frozenset({str, int, float, bool, type(None)})
 _EARLIER_MODEL: Final = advising(
     "the twin still has an earlier model; import that model's samples with --skip-refused, then"
     " migrate the twin, and import again",
@@ -139,6 +144,8 @@ class TwinComparison:
             del operation.create_twin.changes[:]
             write = self._write(operation, "twins", 1, (twin_id,), entries[0])
         comparison.plan(comparison.creations, write)
+        if not _are_plain(values) or any(map(degrees_of, map(itemgetter(1), values))):
+            comparison.doubtful.append(write)
 
     def _check_model(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
         comparison, label = self._comparison, _model_named(entries)
@@ -222,6 +229,11 @@ class TwinComparison:
     def _values(self, twin_id: str, entries: Sequence[TwinEntry]) -> _Values:
         """Returns the values of all entries of a twin, as its model takes them."""
         model, values, left_out = self._comparison.model_of(twin_id), _Values(), set[_Key]()
+        if not (model or entries[1:] or entries[0].units or entries[0].desired):
+            values = {(Section.REPORTED, path): it for path, it in entries[0].reported.items()}
+            if _are_plain(values):  # as in most of a large file, there is nothing to fit
+                return _not_nested(values)
+            values = {}
         for entry in entries:
             for key, written in _items(entry):
                 value = self._comparison.fitted(model, _SLOTS[key[0]], key[1], written, entry)
@@ -238,11 +250,7 @@ class TwinComparison:
                 values[key] = value
         for key in left_out:
             del values[key]
-        for section, path in values:
-            if above := next((it for it in _paths_above(path) if (section, it) in values), None):
-                detail = f"{path_name(path)} and {path_name(above)}"
-                raise _RefusedError(_BELOW, detail)
-        return values
+        return _not_nested(values)
 
     def _check_count(self, count: int) -> None:
         if count > (limit := self._comparison.limits.max_properties):
@@ -279,10 +287,13 @@ def _items(entry: TwinEntry) -> Iterator[tuple[_Key, Any]]:
 
 def _add_changes(changes: Any, values: _Values) -> None:
     for (section, path), value in values.items():
+        change = changes.add(path=path, section=_SECTIONS[section])
         if value is _ABSENT:
-            changes.append(Change(path=path, section=_SECTIONS[section], delete=True))
-        else:
-            changes.append(Change(path=path, section=_SECTIONS[section], set=to_message(value)))
+            change.delete = True
+        elif type(value) is bool:
+            change.set.bool_value = value
+        elif not fill_scalar(change.set, value):
+            change.set.CopyFrom(to_message(value))
 
 
 def _is_revised(key: _Key, top: str | None) -> bool:
@@ -311,9 +322,24 @@ def _subject(twin_id: str, key: _Key) -> str:
     return f"{desired}{path_name(key[1])} of {twin_name(twin_id)}"
 
 
-def _paths_above(path: str) -> Iterator[str]:
-    while path := path.rpartition("/")[0]:
-        yield path
+@lru_cache(4096)
+def _paths_above(path: str) -> tuple[str, ...]:
+    above = path.rpartition("/")[0]
+    return (above, *_paths_above(above)) if above else ()
+
+
+def _are_plain(values: _Values) -> bool:
+    return _PLAIN_TYPES.issuperset(map(type, values.values()))
+
+
+def _not_nested(values: _Values) -> _Values:
+    """Returns the values, or refuses their twin if one lies below another."""
+    paths = [path for _, path in values]
+    if not set(paths).isdisjoint(chain.from_iterable(map(_paths_above, paths))):
+        for section, path in values:
+            if above := next((it for it in _paths_above(path) if (section, it) in values), None):
+                raise _RefusedError(_BELOW, f"{path_name(path)} and {path_name(above)}")
+    return values
 
 
 def _refuse_private(twin: Twin, key: _Key, *, is_public: bool) -> None:
