@@ -546,7 +546,8 @@ class Ledger:
 
         Args:
             path: The file. With the format `csv`, a name that does not end in `.csv` is a folder.
-            format: `archive`, `azure`, `xlsx` or `csv`; by default the name's ending decides.
+            format: `archive`, `azure`, `xlsx` or `csv`, where by default the name's ending decides;
+                or `epcis` or `fhir`.
             prefix: Only twins whose ids begin with this, and only their models.
             samples: Whether to add all samples.
             history: Whether to add all updates, which only an archive holds.

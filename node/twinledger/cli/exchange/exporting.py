@@ -30,6 +30,7 @@ twinledger export site.zip --history --samples
 twinledger export pumps.xlsx --prefix pump- --samples
 twinledger export graph.ndjson
 twinledger export tables --format csv --samples
+twinledger export events.json --format epcis
 """,
 )
 @click.argument("path", metavar="FILE", type=click.Path(path_type=Path))
@@ -37,7 +38,7 @@ twinledger export tables --format csv --samples
     "--format",
     type=click.Choice(FORMAT_NAMES),
     help="Default: by the name, which ends in .zip, .ndjson, .xlsx or .csv. With csv, any other"
-    " name is a folder with a file for each table.",
+    " name is a folder with a file for each table. epcis and fhir must be named.",
 )
 @click.option("--prefix", default="", help="Only twins whose ids begin with this.")
 @click.option("--samples", is_flag=True, help="Add every sample of every series.")

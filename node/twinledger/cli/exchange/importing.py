@@ -46,6 +46,8 @@ twinledger import historian.parquet --tags tags.csv --quality Quality --good Goo
 twinledger import assets.xlsx --id Tag --model-column Type --relate locatedIn=Room
 twinledger import ontology/ graph.xlsx --dry-run
 twinledger import site.zip --yes
+twinledger import house.ifc --attach-for member:contractor
+twinledger import bundle.json --for member:clinic
 twinledger import plant.parquet --for member:maker --keep 10y
 twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
 """,
@@ -123,8 +125,8 @@ def import_files(
     """Brings samples, twins, relationships and models from files into the ledger.
 
     It reads tables (CSV, xlsx, xls, ods, Parquet; also in gz or zip), DTDL files and folders, files
-    of Azure Digital Twins, Ditto and AAS, and the archives that an export writes. A file is
-    recognized by its content; - is standard input.
+    of Azure Digital Twins, Ditto and AAS, IFC and Brick models, EPCIS events, FHIR resources, and
+    the archives that an export writes. A file is recognized by its content; - is standard input.
 
     It reads everything first, shows a plan, and asks. What the ledger already has is skipped, so
     the same command completes an import that was interrupted.

@@ -17,7 +17,7 @@ class Export:
 
     Attributes:
         path: Its file or folder.
-        format: One of `archive`, `azure`, `xlsx` and `csv`.
+        format: One of `archive`, `azure`, `xlsx`, `csv`, `epcis` and `fhir`.
         chain_id: The chain's id, 32 bytes.
         height: The block after which everything was read.
         block_time_us: That block's time.

@@ -12,5 +12,6 @@ report what is left out. ``routes``, ``routing`` and ``route_steps`` replay the 
 exported twins. ``naming`` fits the files' names, and ``accounts`` counts what becomes of each row.
 ``reading`` fills the staging or gathers the questions, and ``first_samples`` shows what it read.
 ``answers`` finds the options that get a stopped plan going. ``recorded_hours`` reads the ledger's
-samples, and ``second_names`` finds those that it has in another series.
+samples, and ``second_names`` finds those that it has in another series. ``designs/`` revises
+building models, as ``design_revisions`` reports. ``epcis/`` and ``fhir/`` are each a ``standard``.
 """
