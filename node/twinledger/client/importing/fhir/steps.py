@@ -1,7 +1,192 @@
-"""Imports FHIR."""
+"""The steps of an import of FHIR: find the twins, compare, and store files before samples."""
 
-from twinledger.client.importing.standard import Standard
+import asyncio
+import re
+import secrets
+from collections.abc import Mapping
+from functools import cached_property
+from typing import Any, Final
+
+from twinledger.client import operations
+from twinledger.client.content.opening import Opener
+from twinledger.client.content.staging import Stager
+from twinledger.client.importing.comparison import Comparison, Write
+from twinledger.client.importing.delivery import Delivery
+from twinledger.client.importing.fhir.dossiers import DETAILS, LABELS, SUBJECT, Dossier
+from twinledger.client.importing.fhir.filing import Filing, Located, locate
+from twinledger.client.importing.fhir.register import Register
+from twinledger.client.importing.fhir.series import Series, SeriesComparison, touched_series
+from twinledger.client.importing.fhir.updates import Update, send_register, send_updates
+from twinledger.client.importing.lookups import existing_twins, whole
+from twinledger.client.importing.plan import Choices
+from twinledger.client.importing.staging import Staging
+from twinledger.client.importing.standard import Client, Standard
+from twinledger.client.reading.twin_lists import for_each
+from twinledger.client.sending.packing import Cost
+from twinledger.exchange.fhir.reading import Entry
+from twinledger.exchange.fhir.resources import OBSERVATION, summary
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import member_of
+from twinledger.twins.content.rights import holders_of
+
+_SOURCE: Final = re.compile(r"[a-z][a-z0-9]{0,19}")
+_NAME_LENGTH_MAX: Final = 500
+_TURN: Final = 1_000
+"""After so many resources the event loop gets a turn."""
 
 
 class FhirImport(Standard):
-    """Imports FHIR."""
+    """Imports Patient, Device and Observation resources. Each comparison replaces the last."""
+
+    _comparison: Comparison
+    _register: Register
+    _located: list[Located]
+    _updates: dict[str, Update]
+
+    @cached_property
+    def _new_key(self) -> str:
+        """The key, if the ledger has none. It stays, so that comparing again gives one plan."""
+        return secrets.token_hex(32)
+
+    async def stage(self, client: Client, staging: Staging) -> None:  # noqa: ARG002
+        """Finds each resource's twin. It stages none, since a refused resource must make none."""
+        _check(self.choices, self.model)
+        member = member_of(client.writer.sender.signer().identity)
+        self._register = Register(member, self.choices.source, self._new_key)
+        opener = Opener(client.session, client.reads)
+        await self._register.read(client, opener, self.timeout_seconds)
+        self._located = locate([each.content for each in self.entries], self._register)
+
+    async def compare(self, client: Client, comparison: Comparison) -> None:
+        """Plans the twins, their files and values, and their series."""
+        register, opener = self._register, Opener(client.session, client.reads)
+        readers = await self._readers(client, opener)
+        dossiers = await self._dossiers(client, opener)
+        filing = Filing(comparison, register, dossiers, readers)
+        for number, each in enumerate(self._located):
+            filing.add(each)
+            if number % _TURN == 0:
+                await asyncio.sleep(0)
+        self._comparison, self._updates, series = comparison, {}, dict[str, list[Series]]()
+        for twin_id, filed in filing.filed.items():
+            dossier = dossiers[twin_id]
+            series[twin_id] = touched_series(comparison, register, dossier, filed)
+            values = self._values(dossier, series[twin_id], filing.patients.get(twin_id, ""))
+            logs, copies = [*dossier.logs.values()], self.choices.copies
+            update = Update(twin_id, dossier.twin, values, logs, readers, copies)
+            self._plan(comparison, update, next(iter(filed.values())))
+            await asyncio.sleep(0)
+        self._plan_register(comparison, readers)
+        await self._compare_series(client, comparison, dossiers, series)
+
+    async def _readers(self, client: Client, opener: Opener) -> tuple[str, ...]:
+        """Returns the readers of all that the import stores. A mistyped member stops it here."""
+        named = await Stager(client.writer, opener).readers(self.choices.readers or ())
+        state = await client.reads.consortium(self.timeout_seconds, allow_uncertified=False)
+        if unknown := sorted(it for it in holders_of(named) if not state.consortium.member(it)):
+            step = "Name other readers with --for. Nothing was recorded."
+            raise LedgerError(Code.MEMBER_NOT_FOUND, unknown[0], next_step=step)
+        return named or (f"member:{self._register.member}",)
+
+    async def _dossiers(self, client: Client, opener: Opener) -> dict[str, Dossier]:
+        twin_ids = {it for each in self._located for it in (each.twin_id, *each.others)} - {""}
+        twins = await existing_twins(client.reads, twin_ids, twin_ids, lambda _: None)
+        dossiers = {each: Dossier(each, whole(twins.get(each))) for each in twin_ids}
+        terms = client.session, opener.holders, self.timeout_seconds
+        await for_each(twins, lambda twin_id: dossiers[twin_id].read(*terms))
+        return dossiers
+
+    def _values(self, dossier: Dossier, series: list[Series], patient: str) -> dict[str, Any]:
+        """Returns the private values to set: the missing legends, and whose twin it is."""
+        stored = {each.path for each in dossier.twin.contents} if dossier.twin else set()
+        values: dict[str, Any] = {
+            it.name: it.legend for it in series if it.stated and f"reported/{it.name}" not in stored
+        }
+        if dossier.logs[DETAILS].added:
+            resource = next(each for each in dossier.present() if each.kind != OBSERVATION)
+            values[DETAILS] = summary(resource.content) | ({"patient": patient} if patient else {})
+        elif not stored:
+            subjects = (each.subject.name for each in dossier.present() if each.subject)
+            if (name := next(subjects, "")) and "#" not in name:
+                values[SUBJECT] = name[:_NAME_LENGTH_MAX]
+        return values
+
+    def _plan(self, comparison: Comparison, update: Update, entry: Entry) -> None:
+        twin_id, twin = update.twin_id, update.twin
+        if twin:
+            comparison.existing[twin_id], comparison.models[twin_id] = twin, twin.model
+            comparison.present["twins"] += 1
+        elif update.file_count:
+            label = comparison.models[twin_id] = LABELS[twin_id.rsplit("-", 2)[1]]
+            creation = operations.create_twin(twin_id, model=label)
+            raw, cost = creation.SerializeToString(), Cost.of(creation, comparison.limits)
+            write = Write(raw, cost, "twins", 1, (twin_id,), entry.exact_position)
+            comparison.plan(comparison.creations, write)
+        if update.values or update.file_count:
+            self._updates[twin_id] = update
+            comparison.new.update(private_values=len(update.values), files=update.file_count)
+
+    def _plan_register(self, comparison: Comparison, readers: tuple[str, ...]) -> None:
+        register = self._register
+        register.conclude()
+        if not self._updates:
+            return
+        comparison.notes.append(f"the resources are private, for {', '.join(readers)}")
+        comparison.new.update(files=register.log.change_count)
+        if register.is_new:
+            comparison.new.update(twins=int(register.twin is None), private_values=1)
+            text = f"the new secret key for the twins' ids stays in {register.twin_id}"
+            comparison.notes.append(f"{text}, for {register.member} alone")
+
+    async def _compare_series(
+        self,
+        client: Client,
+        comparison: Comparison,
+        dossiers: Mapping[str, Dossier],
+        series: Mapping[str, list[Series]],
+    ) -> None:
+        samples = SeriesComparison(client, comparison, self.timeout_seconds)
+
+        async def compare(twin_id: str) -> None:
+            twin = dossiers[twin_id].twin
+            bound = {each.name for each in twin.private_series} if twin else set()
+            for each in series[twin_id]:
+                if each.name in bound:
+                    await samples.read(each)
+
+        await for_each(series, compare)
+        for each in (it for of_twin in series.values() for it in of_twin):
+            samples.add(each)
+        await samples.conclude(self.choices.privacy)
+
+    async def send_first(self, client: Client, delivery: Delivery) -> None:
+        """Stores the key and the index, and then the twins with their files and values."""
+        if not self._updates:
+            return
+        seconds, comparison = self.timeout_seconds, self._comparison
+        await send_register(client, delivery, self._register, seconds)
+        await delivery.send_graph(comparison)
+        comparison.creations.clear()  # the importer would send them only after this step
+        await send_updates(client, delivery, self._updates, seconds)
+
+    async def send_last(self, client: Client, delivery: Delivery) -> None:
+        """Sends nothing."""
+
+
+def _check(choices: Choices, model: str) -> None:
+    """Raises for the options that FHIR cannot be imported with."""
+    if choices.readers is None:
+        detail = "FHIR is imported only in private, so it needs readers"
+        step = "Name them with --for, such as --for member:NAME for your own member alone."
+        raise LedgerError(Code.BAD_REQUEST, detail, fields={"options": "readers"}, next_step=step)
+    holders_of(choices.readers)
+    if choices.privacy.keep_days:
+        detail = "--keep would destroy only the samples, and not the stored FHIR resources"
+        step = "Leave it out, and erase each twin when its time is up."
+        raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+    if model or choices.reason:
+        detail = "FHIR takes no --model, and no --correct: an amended result corrects by itself"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    if choices.source and not _SOURCE.fullmatch(choices.source):
+        detail = "--source is a word of up to 20 small letters and digits, such as lab2"
+        raise LedgerError(Code.BAD_REQUEST, detail)

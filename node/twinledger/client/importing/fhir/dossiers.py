@@ -1,0 +1,102 @@
+"""The resources that the twin of one Patient or Device has, with all their versions."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+from twinledger.client.connection.session import Session
+from twinledger.client.content.holders import Holders
+from twinledger.client.importing.fhir.logs import Log, damaged, parts_of
+from twinledger.client.records.twins import Twin
+from twinledger.exchange.fhir.json_text import json_text, parsed
+from twinledger.exchange.fhir.resources import OBSERVATION, Resource, kind_of
+from twinledger.ledger.errors import Code, LedgerError
+
+DETAILS: Final = "details"
+"""The name of the Patient or Device itself: the folder of its log, and its summary."""
+RESULTS: Final = "results"
+"""The name above all of the Observations: their log, their series and the legend of each."""
+SUBJECT: Final = f"{RESULTS}/subject"
+"""The reference in the Observations, if they came before their Patient or Device."""
+LABELS: Final = {"patient": "FHIR-Patient", "device": "FHIR-Device"}
+"""The label of a twin, by the last word but one of its id."""
+
+
+class Version(NamedTuple):
+    """One line of a log.
+
+    Attributes:
+        name: The name of the resource.
+        revision: It counts that name's versions in all twins, from 1.
+        resource: None if the Observation has moved to another twin.
+    """
+
+    name: str
+    revision: int
+    resource: Resource | None
+
+    def line(self) -> str:
+        """Returns its JSON."""
+        start = f'{{"name":{json_text(self.name)},"revision":{self.revision}'
+        if self.resource is None:
+            return f"{start}}}"
+        url = json_text(self.resource.full_url)
+        return f'{start},"fullUrl":{url},"resource":{self.resource.json}}}'
+
+    @classmethod
+    def of(cls, line: dict[str, Any]) -> "Version":
+        """Reads its JSON."""
+        resource = Resource.of(line["resource"], line["fullUrl"]) if "resource" in line else None
+        return cls(str(line["name"]), int(line["revision"]), resource)
+
+
+class Dossier:
+    """The two logs of one twin, which need not exist yet.
+
+    Attributes:
+        twin_id: The twin's id.
+        twin: The twin, if it exists.
+        logs: Its logs, by folder.
+        versions: The versions of each name, oldest first, with those that an import adds.
+        unreadable: The folders that this identity may not read.
+    """
+
+    def __init__(self, twin_id: str, twin: Twin | None) -> None:
+        self.twin_id, self.twin = twin_id, twin
+        self.logs = {each: Log(each) for each in (DETAILS, RESULTS)}
+        self.versions = defaultdict[str, list[Version]](list)
+        self.unreadable: list[str] = []
+
+    async def read(self, session: Session, holders: Holders, seconds: float | None) -> None:
+        """Reads the logs. Raises BAD_CONTENT, or why no holder answers."""
+        for folder, log in self.logs.items():
+            try:
+                lines = await log.read(session, holders, self.twin, seconds)
+                for version in (Version.of(parsed(each.decode())) for each in lines):
+                    self.versions[version.name].append(version)
+            except LedgerError as error:
+                if error.code not in (Code.NOT_A_READER, Code.ACCESS_DENIED):
+                    raise
+                self.unreadable.append(folder)
+            except (ValueError, TypeError, LookupError, ArithmeticError, RecursionError):
+                raise damaged(f"{folder} of {self.twin_id}") from None
+
+    @property
+    def is_erased(self) -> bool:
+        """Whether a file of a log is erased."""
+        return any(it.erased for folder in self.logs for it in parts_of(self.twin, folder))
+
+    def present(self) -> Iterator[Resource]:
+        """Yields the newest version of each resource that is still here."""
+        newest = (each[-1].resource for each in self.versions.values() if each)
+        return filter(None, newest)
+
+    def add(self, version: Version) -> None:
+        """Adds a version to its log."""
+        self.versions[version.name].append(version)
+        self.logs[folder_of(kind_of(version.name))].added.append(version.line())
+
+
+def folder_of(kind: str) -> str:
+    """Returns the log for a type of resource."""
+    return RESULTS if kind == OBSERVATION else DETAILS

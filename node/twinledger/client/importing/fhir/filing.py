@@ -1,0 +1,241 @@
+"""Decides which twin each resource belongs to, and whether it is new there. It reads nothing."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
+from typing import Final, NamedTuple
+
+from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.fhir.dossiers import RESULTS, Dossier, Version, folder_of
+from twinledger.client.importing.fhir.logs import parts_of
+from twinledger.client.importing.fhir.register import Register
+from twinledger.exchange.fhir.reading import Entry
+from twinledger.exchange.fhir.resources import OBSERVATION, Resource, Subject
+from twinledger.exchange.fhir.versions import Relation, relation
+from twinledger.exchange.records import Fate, Item
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+
+_NO_SUBJECT: Final = "the Observation's subject is no Patient or Device"
+_UNKNOWN: Final = "the subject's urn or identifier is of no known Patient or Device; import it too"
+_AMBIGUOUS: Final = "the subject's urn or identifier is of several Patients or Devices"
+_ERASED: Final = "the twin's details or results were erased, and an import does not bring them back"
+_SERIES_ERASED: Final = "the series of this test was erased, and an import does not bring it back"
+_UNREADABLE: Final = "this identity may not read all that the twin has, so it cannot compare"
+_CLOSED: Final = "the twin is retired, or another member owns it"
+_OF_DOUBTFUL: Final = "its subject is refused or in conflict, and may be somebody else"
+_OTHER_READERS: Final = (
+    "--for names other readers than the twin's {} have; name those, or first change them with"
+    " twin share or twin unshare"
+)
+_FUTURE: Final = "the time is in the future"
+
+
+class Located(NamedTuple):
+    """A resource with its twin.
+
+    Attributes:
+        entry: The resource in its file.
+        name: Its name among all of its source.
+        twin_id: Its twin; empty if there is a `fault`.
+        fault: Why it has none.
+        others: The other twins on which it depends: those that had it, or a Device's patient.
+    """
+
+    entry: Entry
+    name: str
+    twin_id: str
+    fault: str = ""
+    others: tuple[str, ...] = ()
+
+
+def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
+    """Returns the Patients and Devices, and then the Observations, each in the files' order."""
+    twin_of, aliases = cache(register.twin_of), defaultdict[str, set[str]](set)
+    subjects = [each for each in entries if each.resource.kind != OBSERVATION]
+    for _, _, resource in subjects:
+        for alias in resource.aliases:
+            aliases[alias].add(twin_of(resource.name))
+
+    @cache
+    def twins_of(subject: Subject | None) -> tuple[str, ...]:
+        if subject is None:
+            return ()
+        known = {
+            it for name in subject.aliases for it in aliases[name] or register.twins_with(name)
+        }
+        return tuple(sorted(known or ([twin_of(subject.name)] if subject.name else [])))
+
+    located = [
+        Located(it, it.resource.name, twin_of(it.resource.name), "", twins_of(it.resource.subject))
+        for it in subjects
+    ]
+    observations = (each for each in entries if each.resource.kind == OBSERVATION)
+    return located + [_located(it, twins_of(it.resource.subject), register) for it in observations]
+
+
+def _located(entry: Entry, twin_ids: tuple[str, ...], register: Register) -> Located:
+    name = entry.resource.name
+    if len(twin_ids) != 1:
+        fault = _AMBIGUOUS if twin_ids else _UNKNOWN if entry.resource.subject else _NO_SUBJECT
+        return Located(entry, name, "", fault)
+    if "#" in name:  # without an id, equal results of two patients are two results
+        name += f"#{twin_ids[0]}"
+    return Located(entry, name, twin_ids[0], "", register.twins_with(name))
+
+
+class Filing:
+    """Adds the new versions to their dossiers.
+
+    Attributes:
+        filed: By twin and name, the entry of each resource that the import has or takes away there.
+        patients: The twin of each Device's patient.
+    """
+
+    def __init__(
+        self,
+        comparison: Comparison,
+        register: Register,
+        dossiers: Mapping[str, Dossier],
+        readers: tuple[str, ...],
+    ) -> None:
+        self._comparison, self._register, self._dossiers = comparison, register, dossiers
+        self._readers = readers
+        self._doubtful: set[str] = set()
+        self._obstacle = cache(self._obstacle_of)
+        self._erased_series = cache(self._erased_series_of)
+        self.filed = defaultdict[str, dict[str, Entry]](dict)
+        self.patients: dict[str, str] = {}
+
+    def add(self, located: Located) -> None:
+        """Files one resource, and counts its fate."""
+        entry, accounts = located.entry, self._comparison.accounts
+        if cause := located.fault or self._fault(located):
+            fate = self._refuse(located, cause)
+        else:
+            fate = self._file(located)
+        if fate in (Fate.REFUSED, Fate.CONFLICTS):
+            accounts.add(Item.ENTRIES, fate)
+        else:
+            listed = {Fate.MERGED: "repeated resources", Fate.LEFT_OUT: "older versions"}
+            accounts.add(Item.ENTRIES, fate, 1, listed.get(fate, ""), entry.position)
+
+    def _refuse(self, located: Located, cause: str) -> Fate:
+        self._comparison.refuse(located.entry.exact_position, cause, located.twin_id)
+        return Fate.REFUSED
+
+    def _fault(self, located: Located) -> str:
+        """Returns why a resource cannot even be compared, if so."""
+        dossier, resource = self._dossiers[located.twin_id], located.entry.resource
+        others = [self._dossiers[each] for each in located.others]
+        if dossier.is_erased or (
+            resource.kind != OBSERVATION and any(it.is_erased for it in others)
+        ):
+            return _ERASED
+        if resource.kind != OBSERVATION:
+            others = []
+        elif located.twin_id in self._doubtful:
+            return _OF_DOUBTFUL
+        elif resource.subject and _is_of_another_server(resource.subject, dossier):
+            return Relation.ANOTHER.value
+        if any(it.unreadable or (it.twin and it.twin.partial) for it in (dossier, *others)):
+            return _UNREADABLE
+        latest_us = self._comparison.compared_at_us + SAMPLE_LEAD_US_MAX
+        return _FUTURE if any(it.time_us > latest_us for it in resource.results) else ""
+
+    def _file(self, located: Located) -> Fate:
+        entry, name, twin_id = located[:3]
+        twin_ids = [*dict.fromkeys([twin_id, *self._register.twins_with(name)])]
+        history = sorted(
+            ((it, each) for each in twin_ids for it in self._dossiers[each].versions.get(name, ())),
+            key=lambda pair: pair[0].revision,
+        )
+        known = [(each, it.resource) for it, each in history if it.resource]
+        outcome = Relation.NEWER
+        if known:
+            versions = [each for _, each in known]
+            outcome = relation(entry.resource, versions, has_moved=known[-1][0] != twin_id)
+        if fate := self._unwanted(located, outcome):
+            return fate
+        # After an interruption, a twin may still have an Observation that has moved on.
+        former = [each for each in twin_ids[1:] if self._has(each, name)]
+        is_new = outcome is not Relation.SAME
+        if cause := self._hindrance(located, [twin_id] * is_new + former):
+            return self._refuse(located, cause)
+        is_repeated, revision = (
+            name in self.filed.get(twin_id, ()),
+            history[-1][0].revision if history else 0,
+        )
+        for each in former:
+            self._dossiers[each].add(Version(name, revision + is_new, None))
+        for each in twin_ids:
+            self.filed[each][name] = entry
+        if not is_new:
+            return Fate.MERGED if is_repeated else Fate.PRESENT
+        self._dossiers[twin_id].add(Version(name, revision + 1, entry.resource))
+        self._register.note(twin_id, _indexed(name, entry.resource))
+        if entry.resource.kind != OBSERVATION and len(located.others) == 1:
+            self.patients[twin_id] = located.others[0]
+        return Fate.CORRECTIONS if known else Fate.NEW
+
+    def _unwanted(self, located: Located, outcome: Relation) -> Fate | None:
+        """Returns the fate of a version that is not taken, and notes its problem."""
+        if outcome in (Relation.SAME, Relation.NEWER):
+            return None
+        if outcome is Relation.OLDER:
+            return Fate.LEFT_OUT
+        if outcome is Relation.ANOTHER:
+            fate = self._refuse(located, outcome.value)
+        elif self._comparison.conflict(
+            located.entry.exact_position, outcome.value, located.twin_id
+        ):
+            return None
+        else:
+            fate = Fate.CONFLICTS
+        if outcome is not Relation.UNORDERED and located.entry.resource.kind != OBSERVATION:
+            self._doubtful.add(located.twin_id)
+        return fate
+
+    def _has(self, twin_id: str, name: str) -> bool:
+        versions = self._dossiers[twin_id].versions.get(name)
+        return bool(versions and versions[-1].resource) and not self._dossiers[twin_id].is_erased
+
+    def _hindrance(self, located: Located, twin_ids: Sequence[str]) -> str:
+        """Returns why one of the twins that are to change takes nothing, if so."""
+        resource, twin_id = located.entry.resource, located.twin_id
+        if twin_id in twin_ids and (erased := self._erased_series(twin_id)):
+            measures = filter(None, (each.measure for each in resource.results))
+            if any(self._register.series_of(twin_id, each) in erased for each in measures):
+                return _SERIES_ERASED
+        causes = (self._obstacle(each, folder_of(resource.kind)) for each in twin_ids)
+        return next(filter(None, causes), "")
+
+    def _erased_series_of(self, twin_id: str) -> set[str]:
+        twin = self._dossiers[twin_id].twin
+        records = twin.private_series if twin else ()
+        return {each.name for each in records if any(it.erased for it in each.bindings)}
+
+    def _obstacle_of(self, twin_id: str, folder: str) -> str:
+        """Old settings must not give new results to a reader whom the owner has removed."""
+        if (twin := self._dossiers[twin_id].twin) is None:
+            return ""
+        if twin.retired or twin.owner != self._register.member:
+            return _CLOSED
+        differ = any(each.readers != self._readers for each in parts_of(twin, folder)[-1:])
+        series = (it for it in twin.private_series if it.name.startswith(f"{folder}/"))
+        newest = (it.bindings[-1] for it in series if not it.bindings[-1].erased)
+        differ |= folder == RESULTS and any(
+            {*self._readers} - {*it.present_readers} for it in newest
+        )
+        return _OTHER_READERS.format(folder) if differ else ""
+
+
+def _is_of_another_server(subject: Subject, dossier: Dossier) -> bool:
+    versions = dossier.versions.get(subject.name, ()) if subject.base else ()
+    return any(it.resource and it.resource.base not in ("", subject.base) for it in versions)
+
+
+def _indexed(name: str, resource: Resource) -> Iterable[str]:
+    """Returns the names by which a later import must find a resource's twin."""
+    if resource.kind == OBSERVATION:
+        return [] if "#" in name else [name]
+    return resource.aliases
