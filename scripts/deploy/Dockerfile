@@ -30,7 +30,7 @@ RUN --mount=type=secret,id=apt,target=/etc/apt/apt.conf.d/99build,mode=0444 \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
         g++ libleveldb-dev python3-dev python3-venv
 COPY . /source
-ARG EXTRAS=node,mirror,connectors,kafka,lake,messages
+ARG EXTRAS=node,mirror,connectors,kafka,opcua,lake,messages,ifc,brick
 # As variables, the constraints also bind the tools that build the wheel.
 RUN --mount=type=secret,id=pip,target=/etc/pip.conf --mount=type=secret,id=ca \
     export PIP_CONSTRAINT=/source/scripts/constraints.txt PIP_NO_CACHE_DIR=1 \

@@ -47,10 +47,10 @@ _UNPACK: Final = "unpack it first"
 _SAVE: Final = "save it as xlsx or CSV"
 _ASK: Final = "get the data as CSV or xlsx from the program that made it"
 _LIST: Final = "export a list of its parts as CSV or xlsx, and import that as a register"
-_RDF: Final = "convert its classes to DTDL, and its individuals to CSV"
+RDF_ADVICE: Final = "convert its classes to DTDL, and its individuals to CSV"
 _ALONE: Final = "import it on its own"
 IFC: Final = Unread("an IFC building model", _ALONE)
-TURTLE: Final = Unread("RDF in Turtle", f"{_ALONE} if it is Brick, or else {_RDF}")
+TURTLE: Final = Unread("RDF in Turtle", f"{_ALONE} if it is Brick, or else {RDF_ADVICE}")
 _FHIR: Final = Unread("FHIR in JSON", _ALONE)
 _EPCIS: Final = Unread("EPCIS in JSON", _ALONE)
 OF_INDUSTRIES: Final = (IFC, TURTLE, _FHIR, _EPCIS)
@@ -103,7 +103,7 @@ _BY_TEXT: Final[dict[str, Format | Unread]] = {
     _PROLOG + r"<(!doctype\s+html|html|head|body|meta|style|table|div|h\d|br|center)[\s>]": (
         Format.HTML
     ),
-    _PROLOG + r"<(!doctype )?rdf:RDF": Unread("RDF in XML", _RDF),
+    _PROLOG + r"<(!doctype )?rdf:RDF": Unread("RDF in XML", RDF_ADVICE),
     _PROLOG + r"<(\w+:)?EPCIS": Unread("EPCIS in XML", "convert it to EPCIS 2.0 in JSON"),
     _PROLOG + r"<\w+\s[^>]*hl7\.org/fhir": Unread("FHIR in XML", "export it as JSON"),
     _PROLOG + r"<UANodeSet": Unread("an OPC UA node set in XML", _LIST),

@@ -95,6 +95,28 @@ def test_a_part_of_a_design_is_taken_for_a_revision_only_if_the_user_says_so(
     assert "add --design tower" in done.stderr
     done = command("import", "wing.ifc", "--design", "tower", "--dry-run", "--json")
     assert len(json.loads(done.stdout)["plan"]["revisions"][0]["removed"]) == 7
+    ledger.imports.load("wing.ifc", design="tower")
+    assert not ledger.imports.plan("wing.ifc").new.total
+
+
+def test_a_list_of_twins_shows_the_names_of_elements(command, model, ledger):
+    ledger.imports.load(model("kiosk.ifc", walls("counter")))
+    listing = "twin", "list", "--prefix", model.id("counter"), "--show"
+    assert command(*listing, "name").stdout.split()[-1] == '"counter"'
+    assert command(*listing, "absent").stdout.split()[-1] == "-"
+    assert json.loads(command(*listing, "name", "--json").stdout)["twins"][0]["value"] == "counter"
+
+
+def test_a_value_may_gain_a_unit_and_lose_it_again(model, ledger):
+    plain = Path(model("hut.ifc", walls("a"))).read_text()
+    with_unit = plain.replace("IFCINTEGER(200),$", "IFCLENGTHMEASURE(2.),#99").replace(
+        "DATA;", "DATA;\n#99=IFCSIUNIT(*,.LENGTHUNIT.,$,.METRE.);"
+    )
+    for text, path in ((plain, "Width"), (with_unit, "Width/m"), (plain, "Width")):
+        Path("hut.ifc").write_text(text)
+        ledger.imports.load("hut.ifc")
+        values = ledger.twins.get(model.id("a")).reported
+        assert [each for each in values if "Width" in each] == [f"ifc/sets/Wall/{path}"]
 
 
 def test_two_versions_in_one_import_are_refused(model, ledger):
@@ -153,6 +175,9 @@ def test_the_file_is_attached_once_and_an_outdated_one_is_named(command, model, 
     assert "1 file" in command("import", "barn.ifc.gz", "--attach-for", reader, "-y").stdout
     plan = ledger.imports.plan("barn.ifc", attach_for=[reader])
     assert (plan.new.total, plan.present.files) == (0, 1)
+    assert [it.subject.text for it in ledger.access.policy(plan.revisions[0].design).rules] == [
+        reader
+    ]
     ledger.content.fetch(plan.revisions[0].design, "model.ifc", "fetched.ifc")
     assert Path("fetched.ifc").read_bytes() == content
     model("barn.ifc", walls("a", "b", width=300))

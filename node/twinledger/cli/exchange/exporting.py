@@ -70,6 +70,7 @@ def _summary(result: Export) -> list[str]:
         "relationship": result.relationships,
         "sample": result.samples,
         "update": result.updates,
+        "event": result.events,
     }
     held = [plural(count, noun) for noun, count in counts.items() if count or noun == "twin"]
     basis = "certified height" if result.proven else "unverified height"

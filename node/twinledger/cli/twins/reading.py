@@ -1,7 +1,8 @@
 """The `twinledger twin` commands that read twins."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import AsyncGenerator, Collection, Mapping
 from contextlib import aclosing
+from dataclasses import fields
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -34,13 +35,14 @@ from twinledger.client import (
     Section,
     Timestamp,
     Twin,
+    TwinSummary,
     TwinUpdate,
 )
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code
-from twinledger.ledger.escapes import name_entry, path_name
-from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.escapes import escape_path, name_entry, path_name
+from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 
@@ -276,32 +278,44 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
     help="Also those of its subtypes and later versions; --model may be a short name then.",
 )
 @click.option("--active", is_flag=True, help="Leave retired twins out.")
+@click.option(
+    "--show",
+    metavar="PATH",
+    help="Add a column with this reported property, also a private one that you may read.",
+)
 @connection_options
-def list_twins(
-    prefix: str, owner: str, model: str, subtypes: bool, active: bool, connection: Connection
-) -> None:
+def list_twins(active: bool, show: str | None, connection: Connection, **filters: Any) -> None:
     """Lists twins in the order of their ids."""
-    twins = connection.collect(
-        lambda ledger: ledger.twins.summaries(
-            prefix=prefix, owner=owner, model=model, subtypes=subtypes, only_active=active
-        )
-    )
+    path = None if show is None else escape_path(show)
+
+    async def rows(ledger: Ledger) -> AsyncGenerator[tuple[TwinSummary, list[Any]], None]:
+        listing = ledger.twins.summaries if path is None else ledger.twins.list
+        async with aclosing(listing(only_active=active, **filters)) as twins:
+            async for twin in twins:
+                summary = TwinSummary(*(getattr(twin, each.name) for each in fields(TwinSummary)))
+                yield summary, [twin.reported.get(path or "")] if isinstance(twin, Twin) else []
+
+    twins = connection.collect(rows)
     if wants_json():
-        print_json(
-            {
-                "twins": [
-                    record_to_json(twin, without=("height",), **name_entry(twin.id))
-                    for twin in twins
-                ],
-                **warnings_json([]),
-            }
-        )
+        entries = [
+            record_to_json(twin, without=("height",), **name_entry(twin.id))
+            | {"value": value_to_json(each) for each in values}  # noqa: B035 - one at most
+            for twin, values in twins
+        ]
+        print_json({"twins": entries, **warnings_json([])})
         return
     print_table(
-        ("TWIN", "OWNER", "VERSION", "STATE", "MODEL"),
+        ("TWIN", "OWNER", "VERSION", "STATE", "MODEL", *([] if show is None else [show])),
         [
-            (twin.id, twin.owner, twin.version, "retired" if twin.retired else "-", twin.model)
-            for twin in twins
+            (
+                twin.id,
+                twin.owner,
+                twin.version,
+                "retired" if twin.retired else "-",
+                twin.model,
+                *("-" if it is None else value_text(it, full=True) for it in values),
+            )
+            for twin, values in twins
         ],
     )
 

@@ -28,6 +28,7 @@ class Export:
         samples: Likewise.
         updates: The number of updates in its history.
         left_out: What it does not hold, and why. Nothing counts that is hidden from the caller.
+        events: The number of its EPCIS events.
     """
 
     path: Path
@@ -42,3 +43,4 @@ class Export:
     samples: int
     updates: int
     left_out: tuple[LeftOut, ...]
+    events: int = 0

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import threading
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -11,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.importing.delivery import (
     Delivery,
@@ -42,11 +44,13 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.consent import consenting
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.temporary import TemporaryFolder
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 _REPORT_SECONDS: Final = 0.1
+_WARNINGS_MAX: Final = 3
 _STANDARDS: Final[Mapping[str, type[Standard]]] = {"EPCIS": EpcisImport, "FHIR": FhirImport}
 
 
@@ -102,7 +106,7 @@ class Importer:
                 (await self._with_firings(plan)).check()
             # The plan was checked as a whole, so no correction may stop it half way.
             with consenting(work.request.choices.public, True, work.request.choices.ignore_rules):
-                return await self._send(plan, journal)
+                return await self._send_quietly(plan, journal)
 
     def _standard(self, staging: Staging, choices: Choices) -> Standard | None:
         if not (entries := staging.standard_entries):
@@ -170,6 +174,20 @@ class Importer:
         transactions = chain(map(operations_of, work.models), planned_transactions(work.comparison))
         firings = await self.history.firings(transactions, work.comparison.existing)
         return replace(plan, firings=firings)
+
+    async def _send_quietly(self, plan: ImportPlan, journal: Journal) -> ImportResult:
+        """Sends, and passes on only the first few warnings of each kind: each twin may have one."""
+        by_code = defaultdict[str, list[Finding]](list)
+
+        def keep(finding: Finding) -> None:
+            if len(kept := by_code[finding.code]) < _WARNINGS_MAX and finding not in kept:
+                kept.append(finding)
+
+        try:
+            with redirected(keep):
+                return await self._send(plan, journal)
+        finally:
+            warn(chain.from_iterable(by_code.values()), may_raise=False)
 
     async def _send(self, plan: ImportPlan, journal: Journal) -> ImportResult:
         work = _work_of(plan)

@@ -111,7 +111,8 @@ class ImportCounts:
         removed_relationships: Relationships that it no longer has, or that an unpacking ends.
         private_values: Private properties.
         files: Attached files.
-        hand_overs: Hand-overs that are offered or accepted.
+        hand_overs: Hand-overs that are offered, accepted or withdrawn.
+        withdrawals: Samples that an error declaration withdraws.
     """
 
     models: int = 0
@@ -126,6 +127,7 @@ class ImportCounts:
     private_values: int = 0
     files: int = 0
     hand_overs: int = 0
+    withdrawals: int = 0
 
     @property
     def total(self) -> int:
@@ -150,6 +152,7 @@ _NOUNS: Final = {
     "private_values": ("private value",),
     "files": ("file",),
     "hand_overs": ("hand-over",),
+    "withdrawals": ("withdrawal of a sample", "withdrawals of samples"),
 }
 
 

@@ -28,7 +28,7 @@ from twinledger.client.series_reads import SeriesReader
 from twinledger.exchange.records import keep_cell
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import member_of
 from twinledger.twins.fleets import fleet_name
 from twinledger.twins.private.collections import collection_id, named_holders
@@ -101,7 +101,11 @@ class PrivatePlan:
 
     async def _foresee(self, twin_ids: Collection[str]) -> None:
         """Gives the twins that the import creates the terms that they will have."""
-        raw = twin_ids and await self._writer.reads.state_record(private_models_key(self._member))
+        raw = None
+        with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
+            raw = twin_ids and await self._writer.reads.state_record(
+                private_models_key(self._member)
+            )
         defaults = decode_private_models(raw) if isinstance(raw, bytes) else {}
         for twin_id in self._known.twins.keys() & twin_ids:
             model, series = self._comparison.model_of(twin_id), self._known.twins[twin_id].series

@@ -39,6 +39,7 @@ _SECTIONS: Final = {
 }
 _SLOTS: Final = {each: Slot(each.value) for each in _SECTIONS}
 _ABSENT: Final = object()
+_DIGESTS: Final = {"ifc/placement": "moved", "ifc/shape": "reshaped"}
 _PLAIN_TYPES: Final = frozenset({str, int, float, bool, type(None)})
 _EARLIER_MODEL: Final = advising(
     "the twin still has an earlier model; import that model's samples with --skip-refused, then"
@@ -308,11 +309,13 @@ def _outdated(stored: _Values, values: _Values, top: str) -> list[_Key]:
         for key in stored
         if key not in values
         and _is_revised(key, top)
-        and not any((key[0], it) in values for it in _paths_above(key[1]))
+        and not any(type(values.get((key[0], it))) is dict for it in _paths_above(key[1]))
     ]
 
 
 def _difference(key: _Key, previous: Any, value: Any) -> str:
+    if key[1] in _DIGESTS and _ABSENT not in (previous, value):
+        return _DIGESTS[key[1]]
     old, new = ("nothing" if it is _ABSENT else value_text(it) for it in (previous, value))
     return f"{path_name(key[1])} from {old} to {new}"
 

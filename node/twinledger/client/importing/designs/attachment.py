@@ -5,6 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from twinledger.client import operations
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager
@@ -13,9 +14,13 @@ from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.designs.revision import Revision
 from twinledger.client.importing.plan import Choices
 from twinledger.client.importing.standard import Client
+from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.ledger.content.reference import FILE
+from twinledger.ledger.names import IdentityName, member_of
+from twinledger.ledger.roles import Role
+from twinledger.twins.access_rules import Permission
 
 _NAMES: Final = {"ifc": "model.ifc", "brick": "model.ttl"}
 
@@ -73,8 +78,24 @@ async def plan_attachment(
             comparison.present["files"] += 1
             return None
     comparison.new["files"] += 1
+    if design.twin is None:
+        await _plan_grants(client, comparison, revision, readers)
     comparison.notes.append(f"{revision.position}: attached as {name}, for {', '.join(readers)}")
     return Attachment(design.id, name, path)
+
+
+async def _plan_grants(
+    client: Client, comparison: Comparison, revision: Revision, readers: tuple[str, ...]
+) -> None:
+    """Lets the readers see a new design's twin, if the importer may grant that."""
+    author = IdentityName(client.writer.sender.signer().identity)
+    raw = await client.reads.state_record(identity_key(author))
+    if IdentityRecord.decode(author, raw or b"").role is Role.ADMIN:
+        for reader in readers:
+            if reader != f"member:{member_of(author)}":
+                right = operations.rule(reader, [Permission.READ])
+                grant = operations.put_rule(revision.design.id, right)
+                revision.plan(comparison, grant, revision.design.id, "properties", 0)
 
 
 def _chunk_hashes(path: Path) -> bytes:

@@ -78,7 +78,7 @@ async def choose_design(
         if not (shared := len(leaves & design.elements)):
             continue
         kept = len(file.elements & design.elements)
-        signs = [2 * kept > len(design.elements), 2 * shared > len(leaves), design.name == new.name]
+        signs = [2 * kept > design.size, 2 * shared > len(leaves), design.name == new.name]
         if sum(signs) > 1 and signs[0]:
             return design
         if any(signs):
@@ -100,7 +100,7 @@ def _is_design_id(text: str) -> bool:
 
 def _doubt(file: DesignFile, design: DesignIndex, kept: int) -> LedgerError:
     detail = (
-        f"{file.design.file} has {kept:,} of the {len(design.elements):,} elements of the design"
+        f"{file.design.file} has {kept:,} of the {design.size:,} elements of the design"
         f" {design.name}, and {len(file.elements) - kept:,} others"
     )
     step = (

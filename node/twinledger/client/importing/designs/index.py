@@ -53,6 +53,7 @@ class DesignIndex:
         twin: Its twin; None if the design is new.
         elements: The ids in all its files so far, also of elements that belong to other designs.
         relationships: The names of the relationships in them.
+        size: The number of elements in its latest file.
     """
 
     id: str
@@ -60,6 +61,7 @@ class DesignIndex:
     twin: Twin | None = None
     elements: frozenset[str] = frozenset()
     relationships: frozenset[str] = frozenset()
+    size: int = 0
 
     @classmethod
     def new(cls, name: str, elements: Collection[str]) -> Self:
@@ -76,18 +78,19 @@ class DesignIndex:
             parts = (str(it) for path, it in values.items() if path.startswith(prefix))
             return frozenset(word for each in parts for word in each.split())
 
-        return cls(twin.id, str(values.get("name")), twin, words(_ELEMENTS), words(_NAMES))
+        elements, size = words(_ELEMENTS), values.get("elements")
+        size = size if isinstance(size, int) else len(elements)
+        return cls(twin.id, str(values.get("name")), twin, elements, words(_NAMES), size)
 
     def additions(
         self, file: str, elements: Collection[str], relationships: Collection[str]
     ) -> Iterator[operations.Operation]:
         """Yields the operations that note a revision, and add what the index lacks of it."""
+        latest: dict[str, str | int] = {"file": file, "elements": len(elements)}
         if self.twin is None:
-            yield operations.create_twin(
-                self.id, model=LABEL, set={"name": self.name, "file": file}
-            )
+            yield operations.create_twin(self.id, model=LABEL, set={"name": self.name, **latest})
         else:
-            yield operations.update_twin(self.id, set={"file": file})
+            yield operations.update_twin(self.id, set=latest)
         yield from self._parts(_ELEMENTS, {*elements} - self.elements)
         yield from self._parts(_NAMES, {*relationships} - self.relationships)
 

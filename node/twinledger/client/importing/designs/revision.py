@@ -64,6 +64,20 @@ class Revision:
         """The file as a whole."""
         return Position(self.file.design.file)
 
+    def plan(
+        self,
+        comparison: Comparison,
+        operation: operations.Operation,
+        twin_id: str,
+        kind: str,
+        number: int = 1,
+    ) -> None:
+        """Plans an operation that comes before the elements. The rest is as in `Write`."""
+        raw, cost = operation.SerializeToString(), Cost.of(operation, comparison.limits)
+        comparison.plan(
+            comparison.firsts, Write(raw, cost, kind, number, (twin_id,), self.position)
+        )
+
 
 class Revisions:
     """The building models of one comparison. Its methods are called in their order here."""
@@ -201,14 +215,14 @@ class Revisions:
                 for operation in index:
                     kind = "twins" if operation.HasField("create_twin") else "properties"
                     number = int(operation is index[0])
-                    _plan(comparison, each, operation, (design.id,), kind, number)
+                    each.plan(comparison, operation, design.id, kind, number)
             for link in each.links.removed:
                 operation = operations.unrelate(*link)
-                _plan(comparison, each, operation, (link[0],), "removed_relationships")
+                each.plan(comparison, operation, link[0], "removed_relationships")
             for element in summary.removed:
                 mark = {removed_path(file.design.top): True}
                 operation = operations.update_twin(element.id, set=mark)
-                _plan(comparison, each, operation, (element.id,), "removed_twins")
+                each.plan(comparison, operation, element.id, "removed_twins")
             comparison.revisions.append(summary)
 
     def _summary(self, comparison: Comparison, revision: Revision) -> DesignRevision:
@@ -252,15 +266,3 @@ class Revisions:
     def _words(self, link: Link) -> str:
         target = self._name(link[2]) or twin_name(link[2])
         return f"{relationship_name(link[1])} {target}"
-
-
-def _plan(
-    comparison: Comparison,
-    revision: Revision,
-    operation: operations.Operation,
-    twins: tuple[str, ...],
-    kind: str,
-    number: int = 1,
-) -> None:
-    raw, cost = operation.SerializeToString(), Cost.of(operation, comparison.limits)
-    comparison.plan(comparison.firsts, Write(raw, cost, kind, number, twins, revision.position))

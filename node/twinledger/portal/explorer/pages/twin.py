@@ -6,6 +6,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import twin_name
+from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.alarms.backdrops import alarmed
 from twinledger.mirror.reading import details, facets, history, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
@@ -45,6 +46,7 @@ from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.web.principals import can_sign
 
 _CHARTS_MAX: Final = 3
+_NAME_LENGTH_MAX: Final = 80
 _HISTORY_PAGE: Final = 7
 _Values: TypeAlias = tuple[TwinDetail | None, list[ContentDetail], Rights]
 
@@ -133,6 +135,9 @@ async def show(visit: Visit) -> None:
 
 async def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
     with frame.heading(twin.id, above="Twins").badges:
+        name = twin.values.get("reported/name")
+        if name and isinstance(name.value, str) and name.value:
+            elements.text(shortened(name.value, _NAME_LENGTH_MAX), "badge")
         if twin_name(twin.id) != twin.id:
             elements.text(f"Id: {twin.id}", "badge exact")
         if twin.retired:

@@ -74,7 +74,7 @@ def values(
             with elements.form(f"/twins/{twin.id}"):
                 elements.field(f"Search among {total:,}", "values", wanted, "search")
         if matching:
-            with elements.table(("Name", "Value", "Reported", ""), numeric=[3]) as cell:
+            with elements.table(("Name", "Value", "Reported", ""), [3], "paths") as cell:
                 for each in matching[:_VALUES_MAX]:
                     if isinstance(each, Value):
                         _value_row(visit, cell, twin, model, each, charted, desired, add_button)
