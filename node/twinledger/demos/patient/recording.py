@@ -2,6 +2,7 @@
 
 import csv
 import io
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -11,6 +12,7 @@ from typing import Final
 
 from twinledger.demos.stage import read_data
 
+LOINC: Final = "http://loinc.org"
 WINDOW_SECONDS: Final = 20
 _BEAT_SECONDS_MIN: Final = 0.33
 """Two peaks that are closer than this, 180 a minute, belong to one beat."""
@@ -38,6 +40,20 @@ class Window:
     def pulse(self) -> int:
         """Beats a minute, from the median interval, which a missed beat does not move."""
         return round(60 * self.rate_hz / median(b - a for a, b in pairwise(self.beats)))
+
+    def observation(self, patient_id: str, time: datetime) -> str:
+        """Returns its pulse as the monitor sends it: a FHIR Observation on one line."""
+        unit = {"system": "http://unitsofmeasure.org", "code": "/min"}
+        return json.dumps(
+            {
+                "resourceType": "Observation",
+                "status": "final",
+                "code": {"coding": [{"system": LOINC, "code": "8867-4", "display": "Heart rate"}]},
+                "subject": {"reference": f"Patient/{patient_id}"},
+                "effectiveDateTime": time.isoformat(),
+                "valueQuantity": {"value": self.pulse, **unit},
+            }
+        )
 
     def picture(self) -> bytes:
         """Returns a PNG of the wave, with its beats marked."""

@@ -1,16 +1,22 @@
 """A clinic monitors two patients. One ends the insurer's access, and then has everything erased."""
 
-import secrets
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from twinledger.client import Code, Ledger, Permission, Samples
-from twinledger.demos.patient.recording import WINDOW_SECONDS, Window, load_windows
-from twinledger.demos.stage import ACCEPTED, PATIENCE_SECONDS, Ending, Figure, Stage, Story
+from twinledger.demos.patient.recording import LOINC, WINDOW_SECONDS, Window, load_windows
+from twinledger.demos.stage import (
+    ACCEPTED,
+    PATIENCE_SECONDS,
+    Ending,
+    Figure,
+    Stage,
+    Story,
+    read_data,
+)
 from twinledger.ledger.errors import suppress_codes
 
 MEMBERS: Final = ("clinic", "insurer", "maker")
@@ -19,7 +25,7 @@ MONITOR: Final = "clinic/monitor"
 ASSESSOR: Final = "insurer/assessor"
 SALES: Final = "insurer/sales"
 INSURED: Final = f"identity:{ASSESSOR}"
-PULSE: Final = "telemetry/pulse"
+OWN: Final = "member:clinic"
 _REFUSALS: Final = (
     Code.SERIES_IS_PRIVATE,
     Code.SERIES_ERASED,
@@ -30,41 +36,29 @@ _REFUSALS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Patient:
-    """A person, a twin whose id says nothing about them, and their part of the recording."""
+    """A person, their FHIR id, a twin whose id tells nothing, and their part of the recording."""
 
     name: str
+    id: str
     twin: str
     windows: Sequence[Window]
 
 
 async def play(stage: Stage) -> Ending:
     """Plays the story."""
-    windows = load_windows()[: 6 if stage.short else None]
-    half = len(windows) // 2
-    ada = Patient("Ada Example", f"patient-{secrets.token_hex(4)}", windows[:half])
-    ben = Patient("Ben Sample", f"patient-{secrets.token_hex(4)}", windows[half:])
     await stage.admit(
         {DOCTOR: "operator", MONITOR: "device", ASSESSOR: "operator", SALES: "operator"}
     )
-    doctor, monitor = await stage.connect(DOCTOR), await stage.connect(MONITOR)
-    clinic = await stage.connect("clinic/admin")
+    doctor, clinic = await stage.connect(DOCTOR), await stage.connect("clinic/admin")
 
     with stage.step("Two patients are admitted, and consent to a year of sharing with the insurer"):
-        await clinic.models.add(Path(__file__).with_name("models.json"))
-        for patient in (ada, ben):
-            await clinic.twins.create(
-                patient.twin,
-                model="dtmi:clinic:Patient;1",
-                set={"fullName": patient.name},
-                readers=[],
-            )
-            await _consent(clinic, patient, until=datetime.now(UTC) + timedelta(days=365))
+        ada, ben = await _admit(stage, clinic)
         stage.say(f"The ledger knows them as {ada.twin} and {ben.twin}. Only the clinic has names.")
 
     with stage.step("The monitor reports each pulse to the clinic and the insurer's assessor"):
         shared = ada.windows[: 2 * len(ada.windows) // 3]
-        await _report(monitor, ada, shared)
-        await _report(monitor, ben, ben.windows)
+        pulses = [*_pulses(ada, shared, WINDOW_SECONDS), *_pulses(ben, ben.windows, WINDOW_SECONDS)]
+        await _report(stage, "pulses.ndjson", pulses, INSURED)
         await doctor.linearize()
         await doctor.content.attach(ben.twin, ben.windows[-1].picture(), name="pulse-wave.png")
         figures = [
@@ -76,7 +70,7 @@ async def play(stage: Stage) -> Ending:
         ]
 
     with stage.step(f"{ada.name} ends her consent today; the treatment goes on"):
-        figures += await _end_consent(stage, clinic, monitor, ada, ada.windows[len(shared) :])
+        figures += await _end_consent(stage, clinic, ada, ada.windows[len(shared) :])
         kept = len(ben.windows)
         figures += [
             await _reads("  the assessor, of the other patient", stage, ASSESSOR, ben, kept)
@@ -90,34 +84,51 @@ async def play(stage: Stage) -> Ending:
     return Ending(figures, view=f"/twins/{ben.twin}")
 
 
+async def _admit(stage: Stage, clinic: Ledger) -> list[Patient]:
+    """Imports the Patients, and finds their twins by the details that only the clinic reads."""
+    (stage.folder / "patients.json").write_bytes(read_data("patient", "patients.json"))
+    await stage.run("import", "patients.json", "--for", OWN, "--yes")
+    await clinic.linearize()
+    details: dict[str, Any] = {
+        twin.id: twin.reported["details"] async for twin in clinic.twins.list(model="FHIR-Patient")
+    }
+    windows = load_windows()[: 6 if stage.short else None]
+    halves = windows[: len(windows) // 2], windows[len(windows) // 2 :]
+    people = sorted((it["names"][0], it["id"], twin_id) for twin_id, it in details.items())
+    patients = [Patient(*person, half) for person, half in zip(people, halves, strict=True)]
+    for patient in patients:
+        await _consent(clinic, patient, until=datetime.now(UTC) + timedelta(days=365))
+    return patients
+
+
 async def _consent(clinic: Ledger, patient: Patient, until: datetime) -> None:
-    await clinic.access.grant(
-        patient.twin, INSURED, [Permission.READ], path=PULSE, expires_at=until
-    )
+    await clinic.access.grant(patient.twin, INSURED, [Permission.READ], expires_at=until)
 
 
-async def _report(monitor: Ledger, patient: Patient, windows: Sequence[Window]) -> None:
-    """Sends a pulse for each window, dated as if the last had just ended."""
-    await monitor.linearize()
-    now = datetime.now(UTC)
-    times = [now - timedelta(seconds=each * WINDOW_SECONDS) for each in range(len(windows))]
-    pulses = Samples(reversed(times), [each.pulse for each in windows])
-    await monitor.twins.record(patient.twin, {"pulse": pulses}, readers=[INSURED])
+def _pulses(patient: Patient, windows: Sequence[Window], seconds_apart: float) -> list[str]:
+    """Returns the monitor's Observations, dated as if the last window had just ended."""
+    now, step = datetime.now(UTC), timedelta(seconds=seconds_apart)
+    times = [now - each * step for each in reversed(range(len(windows)))]
+    return [it.observation(patient.id, time) for it, time in zip(windows, times, strict=True)]
+
+
+async def _report(stage: Stage, name: str, observations: Sequence[str], reader: str) -> None:
+    (stage.folder / name).write_text("\n".join(observations), encoding="utf-8")
+    await stage.run("import", name, "--for", reader, "--yes", "--as", MONITOR)
 
 
 async def _end_consent(
-    stage: Stage, clinic: Ledger, monitor: Ledger, patient: Patient, later: Sequence[Window]
+    stage: Stage, clinic: Ledger, patient: Patient, later: Sequence[Window]
 ) -> list[Figure]:
     await _consent(clinic, patient, until=datetime.now(UTC))
     expired = await _reads("after consent: the assessor reads", stage, ASSESSOR, patient, 0)
     stage.say("The insurer's node now refuses its assessor. But it still has the values.")
-    await stage.run("twin", "unshare", patient.twin, "pulse", INSURED)
+    await stage.run("twin", "unshare", patient.twin, "results", INSURED)
     await clinic.linearize()
     await clinic.content.holders(patient.twin, wait=True, timeout_seconds=PATIENCE_SECONDS)
     stage.say("So the clinic ends the sharing, and the insurer signs that it has destroyed them.")
-    await monitor.linearize()
-    for window in later:  # not dated back, or they would lie before the consent's end
-        await monitor.twins.record(patient.twin, {"pulse": [(datetime.now(UTC), window.pulse)]})
+    # They are hardly dated back, or they would lie before the consent's end.
+    await _report(stage, "later.ndjson", _pulses(patient, later, 0.001), OWN)
     return [
         expired,
         await _reads("  the insurer's admin", stage, "insurer/admin", patient, 0),
@@ -138,6 +149,7 @@ async def _erase(stage: Stage, doctor: Ledger, patient: Patient) -> list[Figure]
         await _reads("after erasure: the clinic reads", stage, "clinic/admin", patient, 0),
         Figure("deletions not confirmed by signature", owed, 0),
         Figure("files with her name in plain text", _files_with(stage, patient.name), 0),
+        Figure("  the code of a test", _files_with(stage, LOINC), 0),
         Figure("  her twin's id", _files_with(stage, patient.twin), note="the id stays for ever"),
         Figure("her history, checked offline", verdict, ACCEPTED),
     ]
@@ -148,7 +160,8 @@ async def _reads(name: str, stage: Stage, identity: str, patient: Patient, expec
     reader, samples = await stage.connect(identity), Samples()
     await reader.linearize()
     with suppress_codes(*_REFUSALS):
-        samples = await reader.twins.samples(patient.twin, "pulse")
+        (series,) = (await reader.twins.get(patient.twin)).private_series
+        samples = await reader.twins.samples(patient.twin, series.name)
     pairs = zip(samples.values, patient.windows, strict=False)
     return Figure(name, sum(value == window.pulse for value, window in pairs), expected)
 
