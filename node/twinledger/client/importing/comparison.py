@@ -91,7 +91,7 @@ class Comparison:
         revisions: How each building model changes.
         firsts: The operations that come first and in order: a design's index, and removals.
         creations: The operations that create twins.
-        doubtful: Those of them with a time or a position, which may deserve a warning.
+        doubtful: The parts of them that may hold a time or a position, which are not sent.
         stages: Those that lead twins along their routes, each list before its stage's samples.
         changes: Those that need the twins: updates and relationships.
         replacements: Those that give existing relationships other properties.

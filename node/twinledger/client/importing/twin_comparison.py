@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain
-from operator import itemgetter
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.delivery.lateness import date_update
@@ -24,6 +23,7 @@ from twinledger.exchange.records import (
     advising,
 )
 from twinledger.inputs.fitting import Slot
+from twinledger.inputs.positions import check_positions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, segment_name, twin_name
 from twinledger.ledger.names import Section
@@ -39,6 +39,7 @@ _SECTIONS: Final = {
 }
 _SLOTS: Final = {each: Slot(each.value) for each in _SECTIONS}
 _ABSENT: Final = object()
+_PATHS_MAX: Final = 16_384
 _DIGESTS: Final = {"ifc/placement": "moved", "ifc/shape": "reshaped"}
 _PLAIN_TYPES: Final = frozenset({str, int, float, bool, type(None)})
 _EARLIER_MODEL: Final = advising(
@@ -66,6 +67,7 @@ class TwinComparison:
         self._model_ids = model_ids
         self._requires_models = requires_models
         self._room = Room.of(comparison.limits)
+        self._plain_work = lru_cache(_PATHS_MAX)(self._measure)
         self._differing: set[str] = set()
         """The twins with a conflict that is not written."""
 
@@ -135,18 +137,35 @@ class TwinComparison:
             raise _RefusedError(cause, "")
         values = self._values(twin_id, entries)
         self._check_count(len(values))
-        operation = Operation()
-        operation.create_twin.twin_id, operation.create_twin.model = twin_id, model
-        _add_changes(operation.create_twin.changes, values)
-        write = self._write(operation, "twins", 1, (twin_id,), entries[0])
+        write = self._creation(twin_id, values, entries[0])
         if self._room.share(write.cost) > 1:  # its properties follow in several transactions
             updates = [*self._updates(twin_id, None, [*values.items()], entries[0])]
             comparison.changes += [each._replace(number=0) for each in updates]
-            del operation.create_twin.changes[:]
-            write = self._write(operation, "twins", 1, (twin_id,), entries[0])
+            write = self._creation(twin_id, {}, entries[0])
         comparison.plan(comparison.creations, write)
-        if not _are_plain(values) or any(map(degrees_of, map(itemgetter(1), values))):
-            comparison.doubtful.append(write)
+
+    def _creation(self, twin_id: str, values: _Values, entry: TwinEntry) -> Write:
+        """Returns a creation. Parsing its plain values would take as long as all the rest."""
+        model, work, special = self._comparison.models[twin_id], 0, _Values()
+        for key, value in values.items():
+            if type(value) in _PLAIN_TYPES and (its_work := self._plain_work(key)):
+                work += its_work
+            else:
+                special[key] = value
+        part = self._write(_creation_of(twin_id, model, special), "twins", 1, (twin_id,), entry)
+        raw = _creation_of(twin_id, model, values).SerializeToString()
+        if special:
+            self._comparison.doubtful.append(part)
+        cost = Cost(part.cost.size + len(raw) - len(part.operation), part.cost.work + work)
+        return Write(raw, cost, "twins", 1, part.twins, part.position)
+
+    def _measure(self, key: _Key) -> int:
+        """Returns the work that a plain value adds to a creation; 0 if it may be a position."""
+        one, none = (
+            Cost.of(_creation_of("any", "", each), self._comparison.limits)
+            for each in ({key: 0}, {})
+        )
+        return 0 if degrees_of(key[1]) else one.work - none.work
 
     def _check_model(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
         comparison, label = self._comparison, _model_named(entries)
@@ -232,9 +251,10 @@ class TwinComparison:
         model, values, left_out = self._comparison.model_of(twin_id), _Values(), set[_Key]()
         if not (model or entries[1:] or entries[0].units or entries[0].desired):
             values = {(Section.REPORTED, path): it for path, it in entries[0].reported.items()}
-            if _are_plain(values):  # as in most of a large file, there is nothing to fit
-                return _not_nested(values)
-            values = {}
+            for value in values.values():  # as in most large files, there is nothing to fit
+                if type(value) not in _PLAIN_TYPES:
+                    check_positions(value)
+            return _not_nested(values)
         for entry in entries:
             for key, written in _items(entry):
                 value = self._comparison.fitted(model, _SLOTS[key[0]], key[1], written, entry)
@@ -286,6 +306,13 @@ def _items(entry: TwinEntry) -> Iterator[tuple[_Key, Any]]:
         yield (Section.DESIRED, path), value
 
 
+def _creation_of(twin_id: str, model: str, values: _Values) -> Operation:
+    operation = Operation()
+    operation.create_twin.twin_id, operation.create_twin.model = twin_id, model
+    _add_changes(operation.create_twin.changes, values)
+    return operation
+
+
 def _add_changes(changes: Any, values: _Values) -> None:
     for (section, path), value in values.items():
         change = changes.add(path=path, section=_SECTIONS[section])
@@ -325,14 +352,10 @@ def _subject(twin_id: str, key: _Key) -> str:
     return f"{desired}{path_name(key[1])} of {twin_name(twin_id)}"
 
 
-@lru_cache(4096)
+@lru_cache(_PATHS_MAX)
 def _paths_above(path: str) -> tuple[str, ...]:
     above = path.rpartition("/")[0]
     return (above, *_paths_above(above)) if above else ()
-
-
-def _are_plain(values: _Values) -> bool:
-    return _PLAIN_TYPES.issuperset(map(type, values.values()))
 
 
 def _not_nested(values: _Values) -> _Values:
