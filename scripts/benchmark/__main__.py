@@ -23,6 +23,7 @@ COMMANDS: Final = {
     "telemetry": "cluster.telemetry",
     "plant": "plant.main",
     "import": "cluster.imports",
+    "ifc": "cluster.buildings",
     "connectors": "cluster.connectors",
     "kafka": "cluster.kafka",
     "steady": "cluster.steady",

@@ -12,7 +12,7 @@ def test_the_order_of_blocks_and_not_the_written_dates_decides_who_pays(
     tmp_path, short, early, late
 ):
     assert figures_of("building", tmp_path / "D", short=short) == {
-        "elements in the shared model": 28,
+        "elements in the shared model": 68,
         "IFC files that the contractor got intact": 3,
         "lone changes refused": 4,
         "girders that differ from the design": early + late,

@@ -7,7 +7,7 @@ from typing import Final
 
 from PIL import Image, ImageDraw, ImageFont
 
-from twinledger.demos.building.ifc import Element, Point
+from twinledger.demos.building.house import Element, Point
 
 _SIZE: Final = (1400, 560)
 _MARGIN: Final = 24
@@ -20,12 +20,12 @@ def sheet(
     """Returns a PNG of the load-bearing structure, with one girder marked and dimensioned."""
     image = Image.new("RGB", _SIZE, "white")
     pen = ImageDraw.Draw(image)
-    _structure(pen, [each for each in house if each.author == "structure"], girder)
+    _structure(pen, house, girder)
 
     width, _, length = girder.size
     large, small = ImageFont.load_default(44), ImageFont.load_default(30)
     left, top = 860, 200
-    pen.text((left, 50), f"{girder.id}, revision {revision}", _INK, large)
+    pen.text((left, 50), f"{girder.name}, revision {revision}", _INK, large)
     pen.text((left, 112), f"dated {dated.day} {dated:%B %Y}", _INK, small)
     pen.rectangle((left, top, left + width, top + depth), "#ffe8d9", _ACCENT, 4)
     pen.text((left + width + 30, top), f"{width} x {depth} mm", _ACCENT, large)

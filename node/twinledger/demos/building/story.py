@@ -1,20 +1,21 @@
 """Four firms build a house from one model, and its history decides who pays for wrong girders.
 
 The house is published (see data/README.md). The firms, their dates and their dispute are made up.
-On a girder's twin `desired` is the design, and `reported` is what was ordered and built.
+On a girder's twin `desired` is the issued design. `reported` has what the import read from the IFC
+file, and what was ordered and built. Depths are in millimetres.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from twinledger.client import Code, Ledger, Operation, Permission, operations, proofs
-from twinledger.demos.building import dispute, drawing, ifc
+from twinledger.client import Code, Ledger, Permission, operations, proofs
+from twinledger.demos.building import dispute, drawing, house
 from twinledger.demos.building.dispute import DEPTH, ORDERED
-from twinledger.demos.building.ifc import Element
+from twinledger.demos.building.house import Element
 from twinledger.demos.stage import ACCEPTED, Ending, Figure, Stage, Story
 
 FIRMS: Final = ("architect", "structure", "services", "contractor")
@@ -34,10 +35,10 @@ BUILT: Final = datetime(2026, 4, 20, 9, tzinfo=UTC)
 
 @dataclass(frozen=True)
 class Project:
-    """The house, and each firm's client."""
+    """The house's load-bearing structure, and each firm's client."""
 
     stage: Stage
-    house: Sequence[Element]
+    structure: Sequence[Element]
     firms: dict[str, Ledger]
 
     async def client(self, firm: str) -> Ledger:
@@ -48,16 +49,15 @@ class Project:
 
 async def play(stage: Stage) -> Ending:
     """Plays the story."""
-    house = ifc.elements()
-    girders = [each for each in house if each.is_girder]
+    structure = house.structure()
+    girders = [each for each in structure if each.is_girder]
     early, late = (girders[1:2], girders[-1:]) if stage.short else (girders[:4], girders[4:])
     ordered = early + late
 
     with stage.step("Architect and engineers put their models of the house together"):
         firms = {firm: await stage.connect(f"{firm}/admin") for firm in FIRMS}
-        project = Project(stage, house, firms)
-        await share_model(project)
-        shared = await count_model(project)
+        project = Project(stage, structure, firms)
+        shared = await count_model(project, await share_model(project))
 
     with stage.step("The girders' design is issued; a change now needs architect and engineer"):
         await issue(project, ordered, "A", ISSUED)
@@ -88,67 +88,42 @@ async def play(stage: Stage) -> Ending:
 
 
 def names(girders: Sequence[Element]) -> str:
-    """Returns the girders' ids as a phrase."""
-    return ", ".join(each.id for each in girders)
+    """Returns the girders' names as a phrase."""
+    return ", ".join(each.name for each in girders)
 
 
-async def share_model(project: Project) -> None:
-    """Has each designing firm create its elements, which it then owns, and attach its IFC file."""
-    architect = project.firms["architect"]
-    await architect.models.add(Path(__file__).with_name("models.json"))
+async def share_model(project: Project) -> dict[str, str]:
+    """Has each designing firm import its IFC file, and returns the twin of each firm's design."""
+    stage, designs = project.stage, {}
     everyone_reads = operations.rule("everyone", [Permission.READ])
-    await architect.submit(
-        operations.create_twin("house", model=model("House"), set={"name": "Single-family house"}),
-        operations.put_rule("house", everyone_reads),
-        *(
-            operations.put_rule(
-                "house", operations.rule(f"member:{firm}", [Permission.WRITE], path=f"file/{name}")
-            )
-            for firm, name in ifc.FILES.items()
-        ),
-    )
-    for firm, name in ifc.FILES.items():
+    for firm, name in house.FILES.items():
+        (stage.folder / name).write_bytes(house.published(firm))
         ledger = await project.client(firm)
-        own = [each for each in project.house if each.author == firm]
-        await ledger.submit(
-            *map(creation, own),
-            *(
-                operations.relate(each.id, "isPartOf", each.whole, observed_at=ISSUED)
-                for each in own
-            ),
-            *(operations.put_rule(each.id, everyone_reads) for each in own),
-        )
-        await ledger.content.attach("house", ifc.published(firm), name=name, readers=READERS)
-        project.stage.say(f"The firm {firm} adds {len(own)} elements and {name}.")
+        plan = await ledger.imports.plan(stage.folder / name)
+        await ledger.imports.run(plan)
+        (revision,) = plan.revisions
+        own = [revision.design, *(each.id for each in revision.added)]
+        await ledger.submit(*(operations.put_rule(each, everyone_reads) for each in own))
+        # Only now, since the import warns of readers who lack the right to read the twin.
+        await ledger.imports.run(await ledger.imports.plan(stage.folder / name, attach_for=READERS))
+        shared = f" Another firm brought {revision.shared} more first." if revision.shared else ""
+        stage.say(f"The firm {firm} imports {name}: {len(revision.added)} elements.{shared}")
+        designs[firm] = revision.design
+    return designs
 
 
-def model(kind: str) -> str:
-    """Returns the id of a model of models.json."""
-    return f"dtmi:architect:house:{kind};1"
-
-
-def creation(element: Element) -> Operation:
-    """Returns the operation that creates an element's twin."""
-    return operations.create_twin(
-        element.id,
-        model=model("Girder" if element.is_girder else "Element"),
-        set={"name": element.name, "ifcGuid": element.guid},
-        desired={DEPTH: element.size[1]} if element.is_girder else {},
-        observed_at=ISSUED,
-    )
-
-
-async def count_model(project: Project) -> list[Figure]:
+async def count_model(project: Project, designs: Mapping[str, str]) -> list[Figure]:
     """Counts the elements and files that the contractor gets."""
     ledger = await project.client("contractor")
-    elements = [each async for each in ledger.twins.summaries() if each.id != "house"]
+    elements = [each async for each in ledger.twins.summaries() if each.model.startswith("Ifc")]
     intact = 0
-    for firm, name in ifc.FILES.items():
-        await ledger.content.fetch("house", name, project.stage.folder / name)
-        intact += (project.stage.folder / name).read_bytes() == ifc.published(firm)
+    for firm, design in designs.items():
+        copy = project.stage.folder / f"from-{firm}.ifc"
+        await ledger.content.fetch(design, "model.ifc", copy)
+        intact += copy.read_bytes() == house.published(firm)
     return [
-        Figure("elements in the shared model", len(elements), len(project.house)),
-        Figure("IFC files that the contractor got intact", intact, len(ifc.FILES)),
+        Figure("elements in the shared model", len(elements), house.count_objects()),
+        Figure("IFC files that the contractor got intact", intact, len(house.FILES)),
     ]
 
 
@@ -159,11 +134,12 @@ async def issue(
     dated: datetime,
     depth: int | None = None,
 ) -> None:
-    """Issues drawings, and perhaps a new depth, in one transaction that both designers sign."""
+    """Issues drawings and the depth, as modelled or new, in one transaction of both designers."""
     ledger = await project.client("structure")
     changes = []
     for each in girders:
-        sheet = drawing.sheet(project.house, each, depth or each.size[1], revision, dated)
+        design = {DEPTH: depth or each.size[1]}
+        sheet = drawing.sheet(project.structure, each, design[DEPTH], revision, dated)
         path = sheet_path(project, each, revision)
         path.write_bytes(sheet)
         changes.append(
@@ -171,16 +147,14 @@ async def issue(
                 each.id, path, name=DRAWING, readers=READERS, observed_at=dated
             )
         )
-        if depth is not None:
-            design = {DEPTH: depth}
-            changes.append(operations.update_twin(each.id, desired=design, observed_at=dated))
+        changes.append(operations.update_twin(each.id, desired=design, observed_at=dated))
     keys = [project.stage.devnet.layout.identity(f"{x}/admin") for x in ("structure", "architect")]
     await ledger.submit(*changes, authors=keys)
 
 
 def sheet_path(project: Project, girder: Element, revision: str) -> Path:
     """Returns the file of a girder's drawing."""
-    return project.stage.folder / f"{girder.id}-{revision}.png"
+    return project.stage.folder / f"{girder.name}-{revision}.png"
 
 
 async def require_sign_offs(project: Project, girders: Sequence[Element]) -> None:
@@ -246,7 +220,7 @@ async def look_back(
     ledger = await project.client("contractor")
     wrong = [
         twin.id
-        async for twin in ledger.twins.list(prefix="girder-")
+        async for twin in ledger.twins.list(model="IfcBeam")
         if DEPTH in twin.reported and twin.reported[DEPTH] != twin.desired[DEPTH]
     ]
     by_dates = sum([await dispute.contractor_pays_by_dates(ledger, each) for each in wrong])
@@ -269,11 +243,11 @@ async def adjudicate(
     """Has the contractor prove each girder's history, from which the adjudicator decides."""
     stage, at_fault = project.stage, list[str]()
     for girder in (*early, *late):
-        proof = f"{girder.id}.proof"
+        proof = f"{girder.name}.proof"
         history = await project.firms["contractor"].prove(proofs.history(girder.id))
         history.save(stage.folder / proof)
         pays = dispute.contractor_pays_by_proof(girder.id, (await stage.verify(proof))["facts"])
-        stage.say(f"{girder.id}: the {'contractor pays' if pays else 'designers pay'}.")
+        stage.say(f"{girder.name}: the {'contractor pays' if pays else 'designers pay'}.")
         at_fault.append("contractor" if pays else "designers")
     return [
         Figure("proven offline: the designers pay for", at_fault.count("designers"), len(early)),

@@ -99,7 +99,9 @@ class _Graph:
             for predicate, value in statements:
                 named.add(subject)
                 is_class = predicate == _TYPE and type(value) is str
-                is_brick |= terms.is_brick(predicate) or _is(terms.is_brick, value)
+                is_brick = is_brick or any(
+                    _is(terms.is_brick, it) for it in (subject, predicate, value)
+                )
                 if is_class:
                     definitions.add(value)
                 if _DEFINING.match(predicate) or (is_class and _is_definition(value)):

@@ -65,7 +65,7 @@ _RELATIONSHIPS: Final = (
         "RelatedStructuralConnection",
     ),
 )
-"""A class with its subclasses, the attribute with the sources, the name, and that of the targets."""
+"""A class with its subclasses, the attribute of the sources, the name, and that of the targets."""
 _VALUE_RELATIONSHIPS: Final = (
     "IfcRelDefinesByProperties",
     "IfcRelAssociatesMaterial",
@@ -80,6 +80,10 @@ _LEFT_OUT: Final = {
     "IfcPresentationLayerAssignment": "drawing layers",
     "IfcRelConnectsPathElements": "positions of connections along walls",
 }
+_OF_WRONG_TYPES: Final = (
+    *(AttributeError, TypeError, LookupError, OverflowError, ValueError),
+    *(RuntimeError, SystemError),  # the library's
+)
 _CALLS_DEEP_MAX: Final = 20_000
 """A steel part with a thousand cuts is a chain of as many statements."""
 
@@ -120,7 +124,7 @@ class _Model:
         self._uses = Counter[int]()
         self._shared: dict[int, list[tuple[Keys, Leaves]]] = {}
         self._type_values: dict[int, Values] = {}
-        self._remarks: set[Record] = set()
+        self._paths: dict[Keys, str] = {}
 
     @contextmanager
     def _reading(self, subject: Any) -> Iterator[None]:
@@ -129,7 +133,7 @@ class _Model:
             yield
         except RecursionError:
             raise self._damaged(subject, "a circle of references, or too long a chain") from None
-        except (AttributeError, TypeError, LookupError, RuntimeError, OverflowError, ValueError):
+        except _OF_WRONG_TYPES:
             raise self._damaged(subject, "a value of the wrong type") from None
 
     def _damaged(self, subject: Any, problem: str) -> LedgerError:
@@ -208,25 +212,36 @@ class _Model:
             yield from dropped(Item.TWINS, Fate.REFUSED, self._position)
 
     def _twin(self, global_id: str, instance: Any) -> tuple[TwinEntry, list[Record]]:
-        properties = Properties(self._position, global_id, self._losses)
-        if (name := instance.get_argument(2)) is not None:
-            properties.put(("name",), name + "")  # anything but a text raises
-        properties.put((TOP, "class"), instance.is_a())
-        for keys, value in self._geometry(instance).items():
-            properties.put((TOP, *keys), value)
         inherited = [self._defined(each) for each in self._types.get(instance.id(), ())]
         values = distinct([item for each in inherited for item in each.items()])
         if ("materials",) in (own := self._defined(instance)):
             values.pop(("layers",), None)
-        for keys, leaves in (self._sets.attributes(instance) | values | own).items():
-            for end, value in leaves:
-                properties.put((TOP, *keys, *end), value)
-        remarks = [
-            it for it in properties.records if type(it) is Refusal or it not in self._remarks
-        ]
-        self._remarks.update(remarks)
+        values |= own | self._sets.attributes(instance)
+        leaves = [(keys + end, it) for keys, each in values.items() for end, it in each]
+        leaves += [(("class",), instance.is_a()), *self._geometry(instance).items()]
+        properties = self._stored(global_id, leaves)
+        if (name := instance.get_argument(2)) is not None:
+            properties.put(("name",), name + "")  # anything but a text raises
         reported = dict(sorted(properties.values.items()))
-        return TwinEntry(self._position, global_id, instance.is_a(), reported), [*remarks]
+        return TwinEntry(self._position, global_id, instance.is_a(), reported), [
+            *properties.records
+        ]
+
+    def _stored(self, global_id: str, leaves: Leaves) -> Properties:
+        """Gives values their paths. Most repeat a path and need no check, which saves much time."""
+        properties = Properties(self._position, global_id, self._losses)
+        stored, paths = properties.values, self._paths
+        for keys, value in leaves:
+            path = paths.get(keys)
+            is_plain = value.isascii() if type(value) is str else type(value) is not list
+            if path and is_plain and path not in stored:
+                stored[path] = value
+                continue
+            count = len(stored)
+            properties.put((TOP, *keys), value)
+            if len(stored) > count:
+                paths[keys] = next(reversed(stored))
+        return properties
 
     def _geometry(self, instance: Any) -> dict[Keys, Any]:
         if instance.is_a("IfcProduct"):
@@ -282,6 +297,7 @@ class _Model:
                 self._losses[f"relationships of the class {each.is_a()}"] += 1
 
     def _triples(self, sources: Any, name: str, targets: Any) -> Iterator[tuple[str, str, str]]:
+        source: Any
         for source in _several(sources) or [None]:
             for target in _several(targets) or [None]:
                 start, end = (it is not None and self._ids.get(it.id()) for it in (source, target))

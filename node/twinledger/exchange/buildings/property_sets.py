@@ -103,6 +103,8 @@ class PropertySets:
             parts = self._properties(at(3 if kind == "IfcComplexProperty" else 2) or (), depth + 1)
             inner = distinct([((key,), it) for key, it in parts])
             return [(keys + end, value) for keys, it in inner.items() for end, value in it]
+        elif "Complex" not in kind and kind != "IfcPropertyReferenceValue":
+            raise TypeError
         else:
             deep = " that are nested three deep" if "Complex" in kind else ""
             self._losses[f"properties of the class {kind}{deep}"] += 1

@@ -9,6 +9,8 @@ from typing import Any, Final
 _MILLIONTHS: Final = 1e6
 """Numbers are rounded to these, since two exports of one model differ in their last digits."""
 _DIGEST_DIGITS: Final = 16
+_SHORT_TEXT: Final = 80
+"""A shorter text, such as that of a point, stands for itself, which is faster."""
 _IGNORED: Final = frozenset({"ContextOfItems", "Name", "Description", "ProfileName"})
 _UNORDERED: Final = frozenset({"Representations"})
 """A list in the schema, whose order means nothing."""
@@ -37,7 +39,7 @@ class Shapes:
         if value is None or kind is str or kind is bool:
             return ascii(value)
         if not (number := value.id()):  # a value with its type, such as IFCLINEINDEX((1,2))
-            return value.is_a() + self._text(value.get_argument(0))
+            return f"{value.is_a()}{self._text(value.get_argument(0))}"
         return self._digests.get(number) or self._statement(value, number)
 
     def _statement(self, instance: Any, number: int) -> str:
@@ -45,11 +47,14 @@ class Shapes:
         if (attributes := self._attributes.get(kind)) is None:
             attributes = self._attributes[kind] = _attributes_of(instance)
         for index, is_set in attributes:
-            if (value := instance.get_argument(index)) is not None and is_set:
+            if (value := instance.get_argument(index)) is None:
+                texts.append("$")
+            elif is_set:
                 texts.append(str(sorted([self._text(each) for each in value])))
             else:
                 texts.append(self._text(value))
-        digest = self._digests[number] = _digest(" ".join(texts))
+        text = f"({' '.join(texts)})"
+        digest = self._digests[number] = text if len(text) < _SHORT_TEXT else _digest(text)
         return digest
 
 

@@ -10,6 +10,7 @@ import re
 from typing import Any, Final
 
 from twinledger.exchange.records import Position, Refusal
+from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable
 
@@ -33,8 +34,10 @@ _DATA_START: Final = re.compile(
 _DATA_END: Final = re.compile(rf"{_GAP}ENDSEC{_GAP};{_GAP}END-ISO-10303-21\s*;[^=]*+\Z", re.DOTALL)
 _HEADER_LENGTH_MAX: Final = 1 << 16
 _NOT_ASCII: Final = re.compile(r"[^\0-\x7f]+")
-_UTF_16: Final = re.compile(r"\\X2\\((?:[0-9A-Fa-f]{4})*+)\\X0\\|\\(?:S\\.|X[04]\\|P[A-I]\\|\\)")
+_ESCAPE: Final = re.compile(r"\\X([24])\\((?:[0-9A-Fa-f]{4})*+)\\X0\\|\\(?:S\\.|P[A-I]\\|\\)")
 """The other escapes are matched too, so that none's last backslash is taken for a first."""
+_ABOUT_IDS: Final = re.compile(r"non-unique GlobalId|^Requested type <string> .* at index 0$")
+"""The reader refuses such objects itself."""
 _FAULTS_MAX: Final = 1000
 _FAULT: Final = "a statement breaks the IFC schema, so some of its values are missing"
 
@@ -49,10 +52,11 @@ def open_model(content: bytes, name: str) -> tuple[Any, list[Refusal]]:
 
     text = _in_ascii(content, name)
     statements = _count_statements(text, name)
-    log = library.logger.root()
+    log: Any = library.logger.root()
     log.output_format(log.FMT_INMEMORY)
-    model = library.read(text)
-    messages = [each.message for each in log if "non-unique GlobalId" not in each.message]
+    with platform.memory_file(text.encode()) as copy:  # it reads a file faster than a text
+        model: Any = library.open(copy) if copy else library.read(text)
+    messages = [each.message for each in log if not _ABOUT_IDS.search(each.message)]
     if not model.good() or len(model.entity_names()) != statements:
         causes = [each for each in messages if re.match("Entity with|Overwriting", each)]
         cause = (causes or messages or ["a statement cannot be read"])[0 if model.good() else -1]
@@ -76,16 +80,18 @@ def _in_ascii(content: bytes, name: str) -> str:
     text = _HEADER.format(schema) + "\n" * text.count("\n", 0, start.end()) + text[start.end() :]
 
     def escaped(match: re.Match[str]) -> str:
-        if match.re is _UTF_16 and not match.lastindex:
+        if match.re is _ESCAPE and not match.lastindex:
             return match[0]
         try:
-            plain = bytes.fromhex(match[1]).decode("utf-16-be") if match.lastindex else match[0]
+            plain = match[0]
+            if match.lastindex:
+                plain = bytes.fromhex(match[2]).decode(f"utf-{int(match[1]) * 8}-be")
             return plain and f"\\X4\\{plain.encode('utf-32-be').hex().upper()}\\X0\\"
         except UnicodeError:
             problem = "has a text that is neither UTF-8 nor a STEP escape; convert it to UTF-8"
             raise _unreadable(match.string, name, match.start(), problem) from None
 
-    text = _UTF_16.sub(escaped, text)  # the library empties a text with a surrogate pair
+    text = _ESCAPE.sub(escaped, text)  # the library empties a text with a surrogate pair
     return text if text.isascii() else _NOT_ASCII.sub(escaped, text)
 
 
