@@ -1,21 +1,37 @@
 """A pallet of vaccine goes to a hospital with two rival carriers, and one box gets warm."""
 
-import random
 from collections.abc import Sequence
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
 
 from twinledger.client import Ledger
 from twinledger.client import operations as op
 from twinledger.client.internal.connection import redirected
+from twinledger.demos.coldchain import documents
+from twinledger.demos.coldchain.documents import (
+    ARRIVAL,
+    MEETING,
+    PICKUP,
+    WARM_FROM,
+    WARM_NUMBER,
+    WARM_TO,
+    at,
+    passage,
+    report,
+    speeds,
+    temperatures,
+    write_document,
+)
 from twinledger.demos.stage import Ending, Figure, Stage, Story
 
 MEMBERS: Final = ("maker", "polar", "swift", "hospital")
 DOCK, LOGGER, PHARMACY = "maker/dock", "maker/logger", "hospital/pharmacy"
 POLAR, SWIFT = "polar/driver", "swift/driver"
+PARTIES: Final = {party: member for member, party in documents.PARTIES.items()}
 BOX: Final = "dtmi:maker:ColdBox;1"
-PALLET, WARM_BOX = "pallet-1", "box-5"
+BOX_PREFIX: Final = "sgtin:09521234000013.box-"
+"""An import names a twin by its GS1 key, with the check digit."""
+WARM_BOX: Final = f"{BOX_PREFIX}{WARM_NUMBER}"
 CONTRACT: Final = f"""rule cold for model "{BOX}"
 follows the twin
 ends only with maker, hospital
@@ -23,43 +39,32 @@ protects readings, results, alarms
 writes without a grant
 when temperature > 8 for 30m then raise excursion(temperature) set quality = "quarantined"
 """
-
-# The trip, in minutes after midnight.
-PACKED, PICKUP, MEETING, ARRIVAL = 5 * 60, 6 * 60, 10 * 60, 14 * 60
-WARM_FROM, WARM_TO = 9 * 60 + 40, 10 * 60 + 30
-STEP: Final = 5
 _MINUTE_US: Final = 60_000_000
-_MIDNIGHT: Final = datetime.now(UTC).replace(hour=0, minute=0, second=0, microsecond=0)
-
-
-def at(minute: int) -> datetime:
-    """Returns a minute of yesterday, the day of the trip."""
-    return _MIDNIGHT + timedelta(days=-1, minutes=minute)
 
 
 async def play(stage: Stage) -> Ending:
     """Plays the story."""
-    boxes = [f"box-{number}" for number in (range(4, 7) if stage.short else range(1, 13))]
+    numbers = range(4, 7) if stage.short else range(1, 13)
+    boxes = [f"{BOX_PREFIX}{number}" for number in numbers]
     staff = dict.fromkeys((DOCK, POLAR, SWIFT, PHARMACY), "operator")
     await stage.admit(staff | {LOGGER: "device"})
     maker, dock, polar, swift, pharmacy, logger = [
         await stage.connect(each) for each in ("maker/admin", DOCK, POLAR, SWIFT, PHARMACY, LOGGER)
     ]
     with stage.step(f"The maker packs {len(boxes)} boxes, under a contract with the hospital"):
-        await pack(maker, boxes)
+        await register(maker, boxes)
         stage.say(CONTRACT)
+        await load(stage, dock, "packing", [documents.packing(numbers)])
     with stage.step("Polar picks the pallet up at 06:00, and Swift takes it over at 10:00"):
-        await accept(polar, await offer(dock, "polar", PICKUP))
-        await accept(swift, await offer(polar, "swift", MEETING))
+        for giver, receiver, terms in (
+            (dock, polar, ("maker", "polar", PICKUP)),
+            (polar, swift, ("polar", "swift", MEETING)),
+        ):
+            await load(stage, giver, f"{terms[0]}-ships", [passage("shipping", *terms)])
+            await load(stage, receiver, f"{terms[1]}-receives", [passage("receiving", *terms)])
     with stage.step("At 14:00 the pharmacy looks at the delivery, while the loggers are read out"):
-        delivery = await offer(swift, "hospital", ARRIVAL)
-        seen = await look(pharmacy, delivery)
-        for box in boxes:
-            await logger.twins.record(box, {"temperature": temperatures(box)})
-        await logger.twins.record(WARM_BOX, {"speed": speeds()}, readers=["custodian"])
-        unwarned = await stage.attempt("It signs", accept(pharmacy, delivery, seen))
-        await accept(pharmacy, delivery, await look(pharmacy, delivery), f"{WARM_BOX} was warm")
-        stage.say("It looks again, and accepts with a reservation.")
+        await load(stage, swift, "swift-ships", [passage("shipping", "swift", "hospital", ARRIVAL)])
+        unwarned = await receive(stage, pharmacy, logger, numbers)
     with stage.step("The maker alone tries to make the trouble go away"):
         await maker.linearize()
         release = maker.twins.update(WARM_BOX, set={"quality": "released"})
@@ -89,51 +94,38 @@ async def play(stage: Stage) -> Ending:
 STORY: Final = Story("Cold chain: who had it when it got warm?", MEMBERS, play, preview=3)
 
 
-async def pack(maker: Ledger, boxes: Sequence[str]) -> None:
-    """Adds the model and the contract, and creates the pallet with its boxes."""
+async def register(maker: Ledger, boxes: Sequence[str]) -> None:
+    """Adds the model and the contract, and creates the boxes with that model."""
     await maker.models.add(Path(__file__).with_name("models.json"))
     await maker.rules.add(CONTRACT, accept=True)
-    changes = [op.create_twin(PALLET, model="Pallet")]
-    for box in boxes:
-        changes.append(op.create_twin(box, model=BOX, set={"quality": "good"}))
-        changes.append(op.relate(PALLET, "contains", box))
-    await maker.submit(*changes)
+    await maker.submit(*(op.create_twin(it, model=BOX, set={"quality": "good"}) for it in boxes))
 
 
-async def offer(giver: Ledger, receiver: str, minute: int) -> int:
-    """Offers the pallet with its boxes, and returns the approval's number."""
-    await giver.linearize()
-    offered = await giver.custody.hand_over(PALLET, receiver, at=at(minute), with_parts=True)
-    return (offered.approval and offered.approval.number) or 0
+async def load(
+    stage: Stage, ledger: Ledger, name: str, events: Sequence[documents.Event], **options: Any
+) -> None:
+    """Writes a company's document, and imports it."""
+    path = write_document(stage.folder / f"{name}.json", events)
+    plan = await ledger.imports.plan(path, parties=PARTIES, **options)
+    stage.say(f"{path.name} records {(await ledger.imports.run(plan)).recorded}.")
 
 
-async def look(receiver: Ledger, number: int) -> int:
-    """Returns the height of the newest alarm that a receiver sees."""
-    await receiver.linearize()
-    return (await receiver.approvals.preview(number)).alarm_height
-
-
-async def accept(receiver: Ledger, number: int, seen: int = 0, reservation: str = "") -> None:
-    """Accepts an offer."""
-    await receiver.linearize()
-    approval = await receiver.approvals.get(number)
-    await receiver.approvals.approve(number, approval.hash, seen=seen, reservation=reservation)
-
-
-def temperatures(box: str) -> list[tuple[datetime, float]]:
-    """Returns a logger's readings. The warm box stood in the sun while the carriers met."""
-    noise = random.Random(box)  # noqa: S311 - made-up readings
-    readings = []
-    for minute in range(PACKED, ARRIVAL, STEP):
-        is_warm = box == WARM_BOX and WARM_FROM <= minute < WARM_TO
-        usual = 9.0 + min(minute - WARM_FROM, WARM_TO - minute) / 5 if is_warm else 5.0
-        readings.append((at(minute), round(usual + noise.uniform(-0.4, 0.4), 1)))
-    return readings
-
-
-def speeds() -> list[tuple[datetime, float]]:
-    """Returns the speeds of the trucks, which would tell a rival the route and the stops."""
-    return [(at(minute), float(minute * 7 % 90)) for minute in range(PICKUP, ARRIVAL, STEP)]
+async def receive(stage: Stage, pharmacy: Ledger, logger: Ledger, numbers: Sequence[int]) -> str:
+    """Lets an alarm open between the pharmacy's plan and its signature; returns the outcome."""
+    event = passage("receiving", "swift", "hospital", ARRIVAL)
+    path = write_document(stage.folder / "hospital-receives.json", [event])
+    plan = await pharmacy.imports.plan(path, parties=PARTIES)
+    events = [report(each, "Temperature", "CEL", temperatures(each)) for each in numbers]
+    await load(stage, logger, "temperatures", events)
+    events = [report(WARM_NUMBER, "Speed", "KMH", speeds())]
+    await load(stage, logger, "speeds", events, readers=["custodian"])
+    unwarned = await stage.attempt("The pharmacy signs its plan", pharmacy.imports.run(plan))
+    (offer,) = [each async for each in pharmacy.approvals.list()]
+    seen = (await pharmacy.approvals.preview(offer.number)).alarm_height
+    await pharmacy.approvals.approve(offer.number, offer.hash, seen=seen, reservation="a warm box")
+    stage.say("It looks at the alarm, and accepts with a reservation.")
+    await load(stage, pharmacy, path.stem, [event])
+    return unwarned
 
 
 def evidence_figures(figures: Any) -> list[Figure]:

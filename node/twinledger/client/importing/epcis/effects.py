@@ -1,0 +1,199 @@
+"""Works out the properties and relationships that twins have after all their facts."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+from twinledger.client import operations
+from twinledger.client.importing.comparison import Comparison, Write, identity
+from twinledger.client.importing.epcis.log import Entry
+from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
+from twinledger.client.importing.findings import cause_and_detail
+from twinledger.client.importing.staging import Staging
+from twinledger.client.operations import Operation
+from twinledger.client.sending.packing import Cost
+from twinledger.exchange.epcis.facts import (
+    CONTAINS,
+    Fact,
+    Link,
+    facts_of,
+    in_order,
+    last_parent,
+    targets_of,
+    values_of,
+)
+from twinledger.exchange.records import Loss, Position, RelationshipEntry
+from twinledger.inputs.fitting import Slot
+from twinledger.ledger.errors import LedgerError
+
+
+class _Change(NamedTuple):
+    operation: Operation
+    kind: str
+    number: int
+    twin_id: str
+    position: Position
+
+
+class Effects:
+    """The state that the events of one comparison change. Nothing else is touched.
+
+    Attributes:
+        stated: By twin, the facts of the files' events that count.
+        withdrawn: Likewise those of the events that the files declare wrong.
+        begun: The relationships that the import stages.
+        ended: Those that it removes.
+    """
+
+    def __init__(
+        self, live: Iterable[Entry], wrong: Iterable[Entry], *, with_properties: bool
+    ) -> None:
+        self.stated = _by_twin(live, with_properties=with_properties)
+        self.withdrawn = _by_twin(wrong, with_properties=True)
+        self.begun: set[Link] = set()
+        self.ended: set[Link] = set()
+        self._with_properties = with_properties
+        self._changes: list[_Change] = []
+        self._present = Counter[str]()
+
+    def facts(self, thing: Thing) -> list[Fact]:
+        """Returns the facts that a twin has after the import."""
+        wrong = self.withdrawn.get(thing.id, {})
+        kept = (each for each in thing.recorded if each not in wrong)
+        return [*dict.fromkeys((*kept, *self.stated.get(thing.id, {})))]
+
+    def links(self, things: Things) -> dict[Link, Position]:
+        """Returns the relationships that the files may begin or end."""
+        links: dict[Link, Position] = {}
+        for twin_id, own in (*self.stated.items(), *self.withdrawn.items()):
+            if twin_id not in things:
+                continue
+            facts = [*things[twin_id].recorded, *own]
+            emptied = {it.get("relationship"): at for it, at in own.items() if not it.get("target")}
+            moved = next((at for it, at in own.items() if it.get("parent")), None)
+            for fact in facts:
+                name, target = fact.get("relationship"), fact.get("target")
+                if name and target and (position := own.get(fact) or emptied.get(name)):
+                    links.setdefault((twin_id, name, target), position)
+                elif moved and (parent := fact.get("parent")):
+                    links.setdefault((parent, CONTAINS, twin_id), moved)
+            twin = things[twin_id].twin
+            for each in twin.relationships if twin and twin_id in self.stated else ():
+                if each.name in emptied and each.origin.block_time_us <= _last_us(own, each.name):
+                    links.setdefault((twin_id, each.name, each.target_id), emptied[each.name])
+        return links
+
+    async def stage_links(self, things: Things, staging: Staging) -> None:
+        """Stages the relationships that hold, and notes the removal of the others."""
+        targets: dict[str, set[tuple[str, str]]] = {}
+        stored = {
+            (thing.id, each.name, each.target_id)
+            for thing in things.values()
+            for each in (thing.twin.relationships if thing.twin else ())
+        }
+        for link, position in self.links(things).items():
+            if link[0] not in things or link[2] not in things:
+                continue  # an event that is withdrawn creates no twin
+            source, name, target = things[link[0]], link[1], things[link[2]]
+            if source.id not in targets:
+                targets[source.id] = targets_of(self.facts(source))
+            holds = (name, target.id) in targets[source.id]
+            if name == CONTAINS and not target.fact_obstacle:
+                holds &= last_parent(self.facts(target)) in ("", source.id)
+            if holds != (link in stored) and (loss := await _obstacle(things, link, adds=holds)):
+                staging.add(Loss(loss))
+            elif holds:
+                staging.add(RelationshipEntry(position, *link))
+                self.begun.add(link)
+            elif link in stored:
+                self.ended.add(link)
+                removal = operations.unrelate(*link)
+                self._changes.append(
+                    _Change(removal, "removed_relationships", 1, source.id, position)
+                )
+
+    async def new_values(self, things: Things, thing: Thing, staging: Staging) -> dict[str, Any]:
+        """Returns the properties of a new twin. For an existing one, it notes the change."""
+        if thing.obstacle or thing.fact_obstacle or not self._with_properties:
+            return {}
+        changed = {}
+        for path, value in self._differences(thing):
+            is_denied = await things.is_denied(thing, f"reported/{path}")
+            if loss := FOREIGN if is_denied else thing.lacks(Slot.REPORTED, path):
+                staging.add(Loss(loss))
+            else:
+                changed[path] = value
+        if thing.twin is None:
+            return changed
+        own = self.stated.get(thing.id) or self.withdrawn.get(thing.id, {})
+        if changed:
+            gone = [path for path, value in changed.items() if value is None]
+            values = {path: value for path, value in changed.items() if value is not None}
+            update = operations.update_twin(thing.id, set=values, delete=gone)
+            position = next(iter(own.values()))
+            self._changes.append(_Change(update, "properties", len(changed), thing.id, position))
+        return {}
+
+    def _differences(self, thing: Thing) -> Iterator[tuple[str, Any]]:
+        """Yields the paths that get another value, or None.
+
+        A value that no event gave was set by a person or a rule. Only a new, latest fact ends it.
+        """
+        own = [*self.stated.get(thing.id, {}), *self.withdrawn.get(thing.id, {})]
+        given = defaultdict[str, set[object]](set)
+        for fact in (*thing.recorded, *own):
+            for path, value in values_of(fact).items():
+                given[path].add(identity(value))
+        latest = {
+            path: (value, fact)
+            for fact in in_order(self.facts(thing))
+            for path, value in values_of(fact).items()
+        }
+        stored, recorded = thing.twin.reported if thing.twin else {}, {*thing.recorded}
+        private = {each.path for each in thing.twin.contents} if thing.twin else ()
+        for path in dict.fromkeys(path for fact in own for path in values_of(fact)):
+            value, last = latest.get(path, (None, None))
+            previous = stored.get(path)
+            if identity(previous) == identity(value) or f"reported/{path}" in private:
+                self._present["properties"] += value is not None
+            elif (
+                previous is None
+                or identity(previous) in given[path]
+                or (last and last not in recorded)
+            ):
+                yield path, value
+
+    def plan(self, comparison: Comparison) -> None:
+        """Adds the changes of existing twins to a comparison."""
+        comparison.present += self._present
+        for operation, kind, number, twin_id, position in self._changes:
+            try:
+                cost = Cost.of(operation, comparison.limits)
+            except LedgerError as error:
+                comparison.refuse(position, *cause_and_detail(error), count=number)
+                continue
+            write = Write(operation.SerializeToString(), cost, kind, number, (twin_id,), position)
+            is_removal = kind == "removed_relationships"  # it makes room for the new ones
+            comparison.plan(comparison.firsts if is_removal else comparison.changes, write)
+
+
+def _by_twin(entries: Iterable[Entry], *, with_properties: bool) -> dict[str, dict[Fact, Position]]:
+    facts: dict[str, dict[Fact, Position]] = {}
+    for entry in entries:
+        for twin_id, fact in facts_of(entry.event, with_properties=with_properties):
+            facts.setdefault(twin_id, {}).setdefault(fact, entry.position)
+    return facts
+
+
+def _last_us(facts: Iterable[Fact], name: str) -> int:
+    """Returns when a twin was last emptied. That also ends what was related by hand until then."""
+    emptying = (it for it in facts if it.get("relationship") == name and not it.get("target"))
+    return max((each.time_us for each in emptying), default=0)
+
+
+async def _obstacle(things: Things, link: Link, *, adds: bool) -> str:
+    source, name, target = things[link[0]], link[1], things[link[2]]
+    if await things.is_denied(source, f"relationship/{name}/{target.id}"):
+        return FOREIGN
+    of_ends = adds and (source.obstacle or target.obstacle or source.lacks(Slot.RELATIONSHIP, name))
+    return of_ends or source.fact_obstacle

@@ -1,0 +1,113 @@
+"""Stages the samples of events: their text in the log, their facts and their readings."""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, TypeAlias
+
+from twinledger.client.importing.comparison import Comparison, identity
+from twinledger.client.importing.epcis.log import Entry
+from twinledger.client.importing.epcis.things import FOREIGN, Things
+from twinledger.client.importing.staging import Staging
+from twinledger.exchange.epcis.sensors import Reading
+from twinledger.exchange.records import Fate, Item, Loss, Position, SampleRun, Tally
+from twinledger.inputs.fitting import Slot
+
+Sample: TypeAlias = tuple[int, Any]
+Readings: TypeAlias = dict[tuple[str, str], dict[Reading, Entry]]
+"""By twin and series, each reading with the first event that has it."""
+
+_COPIES_MAX: Final = 100_000
+"""One event gives each reading to each of its objects, which must not take quadratic room."""
+_TOO_MANY: Final = f"readings of events whose objects would get over {_COPIES_MAX:,} together"
+
+
+def readings_of(entries: Iterable[Entry]) -> tuple[Readings, Counter[str]]:
+    """Returns the readings of some events, and the losses."""
+    readings: Readings = {}
+    losses = Counter[str]()
+    for entry in entries:
+        twin_ids, own, other_count = entry.sensed
+        losses["sensor values that are no plain numbers"] += other_count
+        if not twin_ids:
+            losses["readings without an object or a read point"] += len(own)
+        elif twin_ids[1:] and len(twin_ids) * len(own) > _COPIES_MAX:
+            losses[_TOO_MANY] += len(own)
+        else:
+            for twin_id, reading in ((it, each) for it in twin_ids for each in own):
+                readings.setdefault((twin_id, reading.series), {}).setdefault(reading, entry)
+    return readings, +losses
+
+
+class SampleStager:
+    """Stages samples of which one time may have several.
+
+    The comparison takes a recorded sample that the files lack for a conflict with theirs of that
+    time. So such samples are staged too, and the plan's counts are put right afterwards.
+    """
+
+    def __init__(self, staging: Staging) -> None:
+        self._staging = staging
+        self._uncounted = 0
+
+    def add(
+        self,
+        key: tuple[str, str],
+        wanted: Sequence[tuple[Sample, Position]],
+        recorded: Collection[Sample],
+    ) -> None:
+        """Stages those samples of a series that are not among all recorded ones of their times."""
+        known = {(time_us, identity(value)) for time_us, value in recorded}
+        new = [it for it in wanted if (it[0][0], identity(it[0][1])) not in known]
+        positions = {sample[0]: position for sample, position in new}
+        beside = [(each, positions[each[0]]) for each in recorded if each[0] in positions]
+        self.count_present(len(wanted) - len(new) - len(beside))
+        self._stage(key, [*beside, *new], is_from_ledger=True)
+
+    def count_present(self, count: int) -> None:
+        """Counts samples that the ledger has, without comparing them again."""
+        self._uncounted += count
+
+    async def add_readings(
+        self, things: Things, readings: Readings, leaving: Mapping[tuple[str, str], list[Sample]]
+    ) -> None:
+        """Stages readings. Those that are `leaving` by a withdrawal conflict with none of them."""
+        for key, own in readings.items():
+            thing, series = things[key[0]], key[1]
+            is_denied = await things.is_denied(thing, f"telemetry/{series}")
+            if loss := thing.obstacle or (FOREIGN * is_denied) or thing.lacks(Slot.SERIES, series):
+                self._staging.add(Loss(loss, len(own)))
+                continue
+            samples = [((it.time_us, it.value), entry.position) for it, entry in own.items()]
+            positions = {sample[0]: position for sample, position in samples}
+            beside = [(it, positions[it[0]]) for it in leaving.get(key, ()) if it[0] in positions]
+            self.count_present(-len(beside))
+            self._stage(key, beside, is_from_ledger=True)
+            unit = next(iter(own)).unit if thing.model or not thing.twin else ""
+            self._staging.add(Tally(Item.READINGS, Fate.READ, len(samples)))
+            self._stage(key, samples, is_from_ledger=False, unit=unit)
+
+    def _stage(
+        self,
+        key: tuple[str, str],
+        samples: Iterable[tuple[Sample, Position]],
+        *,
+        is_from_ledger: bool,
+        unit: str = "",
+    ) -> None:
+        for file, own in _by_file(samples):
+            times_us, values, lines = map(list, zip(*own, strict=True))
+            self._staging.add(SampleRun(file, *key, times_us, values, lines, is_from_ledger, unit))
+
+    def correct_counts(self, comparison: Comparison) -> None:
+        """Makes the plan count the samples of the files, and only those."""
+        comparison.present["samples"] += self._uncounted
+        comparison.accounts.add(Item.READINGS, Fate.READ, self._uncounted)
+
+
+def _by_file(
+    samples: Iterable[tuple[Sample, Position]],
+) -> Iterator[tuple[str, list[tuple[int, Any, int]]]]:
+    by_file = defaultdict[str, list[tuple[int, Any, int]]](list)
+    for sample, position in samples:
+        by_file[position.file].append((*sample, position.line))
+    return iter(by_file.items())

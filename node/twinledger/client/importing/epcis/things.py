@@ -1,0 +1,112 @@
+"""Reads the twins that events are about, with their facts, and what the importer may write."""
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from typing import Final
+
+from twinledger.client.importing.epcis.log import read_samples
+from twinledger.client.importing.lookups import ModelLibrary, existing_twins, whole
+from twinledger.client.importing.standard import Client
+from twinledger.client.reading.twin_lists import for_each
+from twinledger.client.records.twins import Twin
+from twinledger.exchange.epcis.facts import SERIES, Fact, is_fact
+from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.twins.access_rules import Permission
+
+FOREIGN: Final = "effects on twins that you may not change; their owner can grant that"
+ELSEWHERE: Final = "effects on twins that come from another member, and that you cannot read now"
+_UNORDERED: Final = "effects on twins whose earlier facts are pruned or private to others"
+_RETIRED: Final = "effects on retired twins"
+
+
+@dataclass(slots=True)
+class Thing:
+    """A twin that the ledger has, or that the import creates.
+
+    Attributes:
+        twin: None if it is new.
+        model: Its registered model, if it has one.
+        recorded: Its facts in the ledger.
+        obstacle: Why it takes nothing, as a loss for the plan; else empty.
+        fact_obstacle: Likewise why it takes no facts, without which it gets no state.
+    """
+
+    id: str
+    twin: Twin | None = None
+    model: ResolvedModel | None = None
+    recorded: list[Fact] = field(default_factory=list)
+    obstacle: str = ""
+    fact_obstacle: str = ""
+
+    def lacks(self, slot: Slot, path: str) -> str:
+        """Returns a loss for the plan if its model has no such path."""
+        if self.model is None:
+            return ""
+        with suppress_codes(Code.MODEL_VIOLATION):
+            if slot is Slot.RELATIONSHIP:
+                self.model.compiled.relationship_rule(path)
+            else:
+                self.model.type_of(slot, path)
+            return ""
+        return f"values and relationships that their twin's model lacks: {path}"
+
+
+class Things(dict[str, Thing]):
+    """The twins of one comparison, by id."""
+
+    def __init__(self, client: Client, member: str, new_model: str, seconds: float | None) -> None:
+        """`new_model` is that of the twins that the import creates."""
+        super().__init__()
+        self._client, self._member, self._seconds = client, member, seconds
+        self._new_model = new_model
+        self._library = ModelLibrary(client.reads)
+        self._denied: dict[tuple[str, str], bool] = {}
+
+    async def read(self, twin_ids: Collection[str], with_facts: Collection[str]) -> None:
+        """Adds those of some twins that it lacks."""
+        ids = {each for each in twin_ids if each not in self}
+        twins = await existing_twins(self._client.reads, ids, ids, lambda _: None)
+        models = {self._new_model, *(each.model for each in twins.values())}
+        await self._library.load(models, self._seconds)
+        for twin_id in sorted(ids):
+            twin = whole(twins.get(twin_id))
+            model = self._library.get(twin.model if twin else self._new_model)
+            thing = self[twin_id] = Thing(twin_id, twin, model)
+            thing.obstacle = _RETIRED if twin and twin.retired else ""
+            if thing.lacks(Slot.SERIES, SERIES):
+                thing.fact_obstacle = f"effects on twins whose model lacks the telemetry {SERIES}"
+        await for_each([it for it in twins if it in with_facts], self._read_facts)
+
+    async def _read_facts(self, twin_id: str) -> None:
+        thing = self[twin_id]
+        if not thing.twin:
+            return
+        if await self.is_denied(thing, f"telemetry/{SERIES}"):
+            thing.fact_obstacle = FOREIGN
+        names = [it.name for it in thing.twin.series] + [
+            it.name for it in thing.twin.private_series
+        ]
+        if SERIES not in names:
+            return
+        try:
+            samples = await read_samples(self._client, twin_id, SERIES)
+        except LedgerError as error:
+            if error.code is not Code.PRUNED:
+                raise
+            samples = None
+        if samples is None or any(it.kind in ("private", "missing") for it in samples.gaps):
+            thing.fact_obstacle = thing.fact_obstacle or _UNORDERED
+        thing.recorded = [Fact.of(us, value) for us, value in samples or () if is_fact(value)]
+
+    async def is_denied(self, thing: Thing, path: str) -> bool:
+        """Returns whether a path of another member's twin is closed to this identity."""
+        if thing.twin is None or thing.twin.owner == self._member:
+            return False  # if that is denied, the import should stop
+        if (key := (thing.id, path)) not in self._denied:
+            needed = Permission.RELATE if path.startswith("relationship/") else Permission.WRITE
+            rights = await self._client.reads.explanation(thing.id, path, "", self._seconds)
+            self._denied[key] = not any(
+                each.allowed for each in rights.decisions if each.permission is needed
+            )
+        return self._denied[key]

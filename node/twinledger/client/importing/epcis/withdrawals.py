@@ -1,0 +1,146 @@
+"""Withdraws the facts and readings of the events that are declared wrong, by corrections."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from functools import partial
+from typing import Final, NamedTuple
+
+from twinledger.client.connection.warning import redirected
+from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
+from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.delivery import Delivery
+from twinledger.client.importing.epcis.log import read_samples
+from twinledger.client.importing.epcis.samples import Readings, Sample
+from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
+from twinledger.client.importing.findings import cause_of
+from twinledger.client.importing.standard import Client
+from twinledger.client.reading.best_effort import some
+from twinledger.client.series_reads import SeriesReader
+from twinledger.exchange.epcis.facts import SERIES, Fact
+from twinledger.exchange.epcis.sensors import Reading
+from twinledger.exchange.records import Position
+from twinledger.inputs.fitting import Slot
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import twin_name
+from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.series.corrections import SampleChange
+
+READING_REASON: Final = "A reading of the wrong EPCIS event "
+"""A corrective event may state such a reading again."""
+_FACT_REASON: Final = "An EPCIS error declaration"
+
+
+class _Withdrawal(NamedTuple):
+    twin_id: str
+    series: str
+    reason: str
+    samples: list[Sample]
+    position: Position
+
+    @property
+    def wanted(self) -> list[Wanted]:
+        return [Wanted(SampleChange(*each, withdrawn=True)) for each in self.samples]
+
+
+class Withdrawals:
+    """The corrections of one comparison.
+
+    Attributes:
+        leaving: The readings that they withdraw, by twin and series.
+    """
+
+    def __init__(self, seconds: float | None) -> None:
+        self._seconds = seconds
+        self._planned: list[_Withdrawal] = []
+        self._denied = 0
+        self.leaving = defaultdict[tuple[str, str], list[Sample]](list)
+
+    async def add_facts(self, things: Things, wrong: Mapping[str, Mapping[Fact, Position]]) -> None:
+        """Notes those of some facts that the ledger has."""
+        for twin_id in sorted(wrong.keys() & things.keys()):
+            own = wrong[twin_id]
+            recorded = [each for each in things[twin_id].recorded if each in own]
+            if things[twin_id].fact_obstacle == FOREIGN:
+                self._denied += len(recorded)
+            elif recorded:
+                samples = [(each.time_us, dict(each.entries)) for each in recorded]
+                terms = _FACT_REASON, samples, own[recorded[0]]
+                self._planned.append(_Withdrawal(twin_id, SERIES, *terms))
+
+    async def add_readings(
+        self, client: Client, things: Things, wrong: Readings, kept: Readings
+    ) -> None:
+        """Notes those of some readings that the ledger has, unless another event states them."""
+        for key, own in wrong.items():
+            thing = things.get(key[0])
+            if not (thing and thing.twin) or thing.lacks(Slot.SERIES, key[1]):
+                continue
+            readings = {it: entry for it, entry in own.items() if it not in kept.get(key, ())}
+            recorded, done = await _history(client, key, readings)
+            by_reason: dict[str, _Withdrawal] = {}
+            for reading, entry in readings.items():
+                sample, reason = _stored(thing, reading), READING_REASON + entry.event.digest
+                if sample not in recorded or (reason, reading.time_us) in done:
+                    continue
+                if await things.is_denied(thing, f"telemetry/{key[1]}"):
+                    self._denied += 1
+                    continue
+                withdrawal = _Withdrawal(*key, reason, [], entry.position)
+                by_reason.setdefault(reason, withdrawal).samples.append(sample)
+                self.leaving[key].append(sample)
+            self._planned += by_reason.values()
+
+    async def plan(self, client: Client, comparison: Comparison) -> None:
+        """Tries each correction, and counts it or refuses it."""
+        planned, self._planned = self._planned, []
+        for each in planned:
+            corrector = SeriesCorrector(*client, *each[:3], timeout_seconds=self._seconds)
+            try:
+                await corrector.run(each.wanted, dry_run=True)
+            except LedgerError as error:
+                if error.code is Code.CONNECTION_LOST:
+                    raise
+                count = len(each.samples)
+                comparison.refuse(each.position, cause_of(error), error.detail, count=count)
+            else:
+                self._planned.append(each)
+        if count := sum(len(each.samples) for each in self._planned):
+            comparison.new["withdrawals"] += count
+            names = some({twin_name(each.twin_id) for each in self._planned})
+            note = f"error declarations withdraw {plural(count, 'sample')} of {names}"
+            comparison.notes.append(f"{note}; the old values stay on the ledger")
+        if self._denied:
+            comparison.losses[FOREIGN] += self._denied
+
+    async def send(self, client: Client, delivery: Delivery) -> None:
+        """Makes the corrections."""
+        note = partial(delivery.note_recorded, "withdrawals")
+        for each in self._planned:
+            await SeriesCorrector(
+                *client, *each[:3], timeout_seconds=self._seconds, on_corrected=note
+            ).run(each.wanted)
+
+
+def _stored(thing: Thing, reading: Reading) -> Sample:
+    with suppress_codes(Code.MODEL_VIOLATION, Code.UNIT_MISMATCH):
+        if thing.model:
+            value = thing.model.fit(Slot.SERIES, reading.series, reading.value, unit=reading.unit)
+            return reading.time_us, value
+    return reading.time_us, reading.value
+
+
+async def _history(
+    client: Client, key: tuple[str, str], readings: Iterable[Reading]
+) -> tuple[set[Sample], set[tuple[str, int]]]:
+    """Returns the numbers around some readings, and the reason and time of each correction."""
+    if not (times_us := [each.time_us for each in readings]):
+        return set(), set()
+    span = range(min(times_us), max(times_us) + 1)
+    if not (samples := await read_samples(client, *key, span)):
+        return set(), set()
+    reader = SeriesReader(client.session, client.reads, *key)
+    with redirected(lambda _: None):
+        corrections = await reader.corrections(Timestamp(span.start), Timestamp(span.stop))
+    done = {(each.reason, it.time_us) for each in corrections for it in each.changes}
+    return {each for each in samples if isinstance(each[1], int | float)}, done

@@ -1,0 +1,59 @@
+"""How the ledger keeps whole events: as samples of one twin for each member, at their times.
+
+A member can always write its own log, also about things that belong to others. An event is its JSON
+as a text. A long one is several samples, since each is small.
+"""
+
+import json
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+
+from twinledger.exchange.epcis.events import BadEventError, Event, digest_of, read_event
+
+LOG_PREFIX: Final = "epcis:"
+LOG_LABEL: Final = "EpcisLog"
+PUBLIC_SERIES: Final = "events"
+PRIVATE_PREFIX: Final = "private-"
+PRIVATE_KEY: Final = "twinledger:private"
+"""It is true in an exported document that has events of a private series."""
+_PART_BYTES: Final = 900
+"""With its id and number, a part then fits a sample's 1,024 bytes."""
+
+
+def is_log_series(name: str) -> bool:
+    """Returns whether a series of a log holds events."""
+    return name == PUBLIC_SERIES or name.startswith(PRIVATE_PREFIX)
+
+
+def samples_of(event: Event) -> list[Any]:
+    """Returns the values that keep an event."""
+    raw, texts, start = event.text.encode(), list[str](), 0
+    while start < len(raw):
+        texts.append(raw[start : start + _PART_BYTES].decode(errors="ignore"))  # whole characters
+        start += len(texts[-1].encode())
+    if len(texts) == 1:
+        return texts
+    shared = {"id": digest_of(event.text), "parts": len(texts)}
+    return [{**shared, "part": number, "text": it} for number, it in enumerate(texts, start=1)]
+
+
+def events_in(values: Iterable[Any]) -> Iterator[Event | None]:
+    """Yields the events of some samples; None for each that is incomplete or no event."""
+    parts = defaultdict[str, dict[int, str]](dict)
+    for value in values:
+        match value:
+            case {"id": str(digest), "part": int(number), "text": str(text)}:
+                parts[digest][number] = text
+            case _:
+                yield _event(value)
+    for digest, own in parts.items():
+        text = "".join(own[number] for number in sorted(own))
+        yield _event(text) if digest_of(text) == digest else None
+
+
+def _event(text: Any) -> Event | None:
+    try:
+        return read_event(json.loads(text))
+    except (BadEventError, ValueError, TypeError, RecursionError):
+        return None

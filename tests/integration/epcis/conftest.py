@@ -1,0 +1,37 @@
+"""One ledger of protocol 3 in this process; each test uses twins of its own."""
+
+import pytest
+
+from tests.support.exchange.epcis import PARTIES, document
+from twinledger import testing
+
+
+@pytest.fixture(scope="package")
+def site():
+    with testing.TestLedger(["maker", "polar", "swift"], protocol=3) as made:
+        for name in ("maker/dock", "polar/driver", "swift/driver"):
+            made.admit(name)
+        yield made
+
+
+@pytest.fixture
+def plan(site, tmp_path):
+    def make(*events, by="maker/dock", parties=PARTIES, **options):
+        made = site.client(by).imports.plan(document(tmp_path, *events), parties=parties, **options)
+        assert "not accounted" not in str(made)
+        return made
+
+    return make
+
+
+@pytest.fixture
+def load(site, plan):
+    """Imports events, and checks that the plan came true and that nothing is left to do."""
+
+    def run(*events, by="maker/dock", **options):
+        made = plan(*events, by=by, **options)
+        assert site.client(by).imports.run(made).recorded == made.new
+        assert str(plan(*events, by=by, **options).new) == "nothing"
+        return made
+
+    return run

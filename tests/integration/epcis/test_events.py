@@ -1,0 +1,129 @@
+"""Events give twins their state in the order of their times, and can be declared wrong."""
+
+from itertools import permutations
+
+import pytest
+
+from tests.support.exchange.epcis import declared, event, measuring, new_box, packing
+from twinledger.client import Code, LedgerError
+
+pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+
+
+def related(site, twin_id, name="contains"):
+    return {
+        it.target_id for it in site.client().twins.get(twin_id).relationships if it.name == name
+    }
+
+
+def temperatures(site, twin_id):
+    return [value for _, value in sorted(site.client().twins.samples(twin_id, "temperature"))]
+
+
+@pytest.mark.parametrize("order", [*permutations(range(3))])
+def test_files_give_the_same_state_in_any_order(site, load, order):
+    (first, first_id), (second, second_id), (a, a_id), (b, _) = (new_box() for _ in range(4))
+    events = [
+        packing(5, first, a, b, disposition="in_progress"),
+        packing(6, second, a, disposition="active"),
+        packing(7, first, b, action="DELETE"),
+    ]
+    for index in order:
+        load(events[index])
+    assert (related(site, first_id), related(site, second_id)) == (set(), {a_id})
+    assert site.client().twins.get(a_id).reported == {"disposition": "active"}
+
+
+def test_unpacking_without_children_empties_a_container_until_that_is_declared_wrong(site, load):
+    (pallet, pallet_id), (box, box_id) = new_box(), new_box()
+    load(packing(5, pallet, box))
+    emptying = packing(6, pallet, action="DELETE")
+    assert load(emptying).new.removed_relationships == 1
+    assert related(site, pallet_id) == set()
+    load(declared(emptying))
+    assert related(site, pallet_id) == {box_id}
+
+
+def test_an_output_is_made_from_its_inputs_and_has_its_master_data(site, load):
+    (part, part_id), (whole, whole_id) = new_box(), new_box()
+    lots = [{"epcClass": "urn:epc:class:lgtin:9521234.000002.L1", "quantity": 5, "uom": "KGM"}]
+    things = {"inputEPCList": [part], "inputQuantityList": lots, "outputEPCList": [whole]}
+    load(event(5, "TransformationEvent", **things, ilmd={"cbvmda:lotNumber": "L2"}))
+    assert related(site, whole_id, "madeFrom") == {part_id, "lgtin:09521234000020.L1"}
+    assert site.client().twins.get(whole_id).reported == {"ilmd/lotNumber": "L2"}
+
+
+def test_a_value_that_a_person_has_set_yields_only_to_a_later_event(site, load):
+    box, box_id = new_box()
+    load(sighting := event(5, epcList=[box], disposition="active"))
+    site.client().twins.update(box_id, set={"disposition": "recalled"})
+    load(sighting, event(4, epcList=[box], disposition="encoded"))
+    assert site.client().twins.get(box_id).reported["disposition"] == "recalled"
+    load(event(6, epcList=[box], disposition="destroyed"))
+    assert site.client().twins.get(box_id).reported["disposition"] == "destroyed"
+
+
+@pytest.mark.parametrize("files", [[[0, 1]], [[0], [1], [0]], [[1], [0]]])
+def test_a_declared_event_has_no_effect_whenever_the_declaration_comes(site, load, files):
+    box, box_id = new_box()
+    load(measuring(4, box, {3: 4.0}, disposition="active"))
+    wrong = measuring(6, box, {5: 41.0}, disposition="damaged", bizStep="inspecting")
+    for indexes in files:
+        load(*([wrong, declared(wrong)][each] for each in indexes))
+    assert temperatures(site, box_id) == [4.0]
+    assert site.client().twins.get(box_id).reported == {"disposition": "active"}
+
+
+@pytest.mark.parametrize("is_together", [True, False])
+def test_a_corrective_event_may_repeat_or_replace_the_wrong_readings(site, load, is_together):
+    box, box_id = new_box()
+    load(wrong := measuring(6, box, {4: 4.0, 5: 41.0}))
+    corrective = measuring(7, box, {4: 4.0, 5: 4.1})
+    if is_together:
+        load(declared(wrong), corrective)
+    else:
+        assert load(declared(wrong)).new.withdrawals == 2
+        load(corrective)
+        load(declared(wrong))
+    assert temperatures(site, box_id) == [4.0, 4.1]
+
+
+def test_two_events_that_disagree_about_a_reading_conflict(load, plan):
+    box, _ = new_box()
+    load(measuring(6, box, {5: 5.0}))
+    assert plan(measuring(7, box, {5: 41.0}, unit="FAH")).conflicts == ()
+    assert [each.count for each in plan(measuring(7, box, {5: 6.0})).conflicts] == [1]
+
+
+def test_the_plan_counts_what_a_model_has_no_place_for(site, load):
+    contents = [{"@type": "Telemetry", "name": "temperature", "schema": "double"}]
+    model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:maker:Box;1", "@type": "Interface"}
+    site.client().models.add(model | {"contents": contents})
+    box, box_id = new_box()
+    made = load(measuring(6, box, {5: 5.0}, disposition="active"), model="dtmi:maker:Box;1")
+    assert made.losses == {"effects on twins whose model lacks the telemetry epcis": 1}
+    assert temperatures(site, box_id) == [5.0]
+
+
+def test_private_events_publish_no_state_and_no_later_file_publishes_their_series(site, load, plan):
+    box, box_id = new_box()
+    secret = measuring(6, box, {5: 5.0}, disposition="recalled")
+    assert any("--public" in each for each in load(secret, readers=["member:polar"]).losses)
+    twin = site.client().twins.get(box_id)
+    assert (twin.reported, twin.series, temperatures(site, box_id)) == ({}, (), [5.0])
+    public = site.client("swift/admin").twins.samples("epcis:maker", "events")
+    assert not any(f'{box}"' in each for each in public.values)
+    for options in ({}, {"public": True}):
+        with pytest.raises(LedgerError, match="--for") as raised:
+            plan(measuring(8, box, {7: 6.0}), **options).check()
+        assert raised.value.code is Code.BAD_REQUEST
+    load(declared(secret), readers=["member:polar"])
+    assert temperatures(site, box_id) == []
+
+
+def test_an_event_of_the_future_is_refused_whole(plan):
+    made = plan(event(5, epcList=[new_box()[0]]) | {"eventTime": "2999-01-01T00:00:00Z"})
+    assert ([it.cause for it in made.refusals], made.new.total) == (
+        ["eventTime is in the future"],
+        0,
+    )
