@@ -6,9 +6,9 @@ into the ledger once. docs/connectors/own.md shows how to write one.
 Read in this order: ``readings`` (what is put), ``outbox`` (the public face), ``store`` (its file),
 ``delivery`` (from the file to the ledger), ``backlog`` (which rows a round takes), ``turns`` (what
 is sent first), ``screening`` (what is not sent), ``history`` (what became of a stored transaction)
-and ``problems`` (each is reported once); beside them ``fitting`` and ``metrics``. ``mqtt/`` is a
-connector that stands on them. ``kafka/`` needs no outbox, and shares ``courier`` (how rows are
-sent) and ``mapping/`` (how payloads are read).
+and ``problems`` (each is reported once); beside them ``fitting`` and ``metrics``. ``mqtt/`` and
+``opcua/`` are connectors that stand on them. ``kafka/`` needs no outbox, and shares ``courier``
+(how rows are sent) and ``mapping/`` (how payloads are read).
 """
 
 from twinledger.connectors.outbox import Outbox

@@ -586,6 +586,13 @@ def read_status(path: Path | str) -> Status:
         return _status(database)
 
 
+def read_marks(path: Path | str, prefix: str) -> dict[str, PropertyValue]:
+    """Returns an outbox's marks whose keys begin with a prefix. Raises as `read_status` does."""
+    query = "SELECT key, value FROM marks WHERE substr(key, 1, ?) = ?"
+    with _visiting(Path(path)) as database:
+        return {key: decode(raw) for key, raw in database.execute(query, (len(prefix), prefix))}
+
+
 def read_rejections(path: Path | str, count_max: int = 1000) -> list[Rejection]:
     """Returns what an outbox has set aside, the latest first. Raises as `read_status` does."""
     query = """SELECT kind, twin, name, count(*), time_us, value, code, detail, max(id)

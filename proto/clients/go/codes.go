@@ -734,6 +734,18 @@ const (
 	ErrMessagesLost Code = "MESSAGES_LOST"
 	// ErrPositionUnusable: The connector cannot tell which of Kafka's messages are recorded.
 	ErrPositionUnusable Code = "POSITION_UNUSABLE"
+	// ErrOpcuaUnavailable: The OPC UA server cannot be used now.
+	ErrOpcuaUnavailable Code = "OPCUA_UNAVAILABLE"
+	// ErrOpcuaRefused: The OPC UA server and the connector do not accept each other.
+	ErrOpcuaRefused Code = "OPCUA_REFUSED"
+	// ErrVariableUnusable: A variable of the OPC UA server cannot be recorded.
+	ErrVariableUnusable Code = "VARIABLE_UNUSABLE"
+	// ErrValueNotGood: The OPC UA server marks a value as bad or uncertain, so it is not recorded.
+	ErrValueNotGood Code = "VALUE_NOT_GOOD"
+	// ErrSourceTimeDoubtful: The times of the OPC UA server's values may be wrong.
+	ErrSourceTimeDoubtful Code = "SOURCE_TIME_DOUBTFUL"
+	// ErrReadingsMissed: There is a gap: values of the OPC UA server may be missing.
+	ErrReadingsMissed Code = "READINGS_MISSED"
 	// ErrFileUnreadable: The file cannot be read.
 	ErrFileUnreadable Code = "FILE_UNREADABLE"
 	// ErrFileAmbiguous: The file can be read in more than one way.
@@ -1161,6 +1173,12 @@ var catalogue = []catalogueEntry{
 	{ErrKafkaRefused, "Kafka and the connector do not accept each other", "Check the username, the password, the mechanism and the certificates under [cluster], and Kafka's access lists for the topics and the group.", false},
 	{ErrMessagesLost, "There is a gap: Kafka deleted messages before they were recorded", "Have their source send them again, and raise the topic's retention. The connector goes on with the oldest message that is left.", false},
 	{ErrPositionUnusable, "The connector cannot tell which of Kafka's messages are recorded", "Check ledger.positions and cluster.brokers. If they are right, name the next message to record with the connector's option --move TOPIC:PARTITION=OFFSET.", false},
+	{ErrOpcuaUnavailable, "The OPC UA server cannot be used now", "If this lasts, check the server and server.address. A running connector keeps trying, and then reads what it has missed from the server's history, or notes a gap.", true},
+	{ErrOpcuaRefused, "The OPC UA server and the connector do not accept each other", "Check the security, the certificates, the username and the password under [server].", false},
+	{ErrVariableUnusable, "A variable of the OPC UA server cannot be recorded", "Correct its node under [[variables]], or remove it there. The other variables go on.", false},
+	{ErrValueNotGood, "The OPC UA server marks a value as bad or uncertain, so it is not recorded", "Check the sensor and its connection to the server.", false},
+	{ErrSourceTimeDoubtful, "The times of the OPC UA server's values may be wrong", "Set the clocks of the server and its devices, and have it send source times. Values are recorded with the times that it gives them.", false},
+	{ErrReadingsMissed, "There is a gap: values of the OPC UA server may be missing", "The connector's status lists the gaps. To avoid them, have the server keep a history that outlasts an outage.", false},
 	{ErrFileUnreadable, "The file cannot be read", "Check that the file is complete and of the expected kind, or save it again. Nothing was recorded.", false},
 	{ErrFileAmbiguous, "The file can be read in more than one way", "Add the option that the message names. Nothing was recorded.", false},
 	{ErrFileTooLarge, "The file exceeds a limit", "Split the file, or remove the part that the message names. Nothing was recorded.", false},

@@ -1,4 +1,4 @@
-"""The MQTT connector as a process of its own, with its settings and its output."""
+"""A connector as a process of its own, with its settings and its output."""
 
 import subprocess
 import sys
@@ -36,10 +36,10 @@ def settings_file(
 
 
 class Connector:
-    """Runs `twinledger connect mqtt`, and can be started again."""
+    """Runs `twinledger connect mqtt` or another kind, and can be started again."""
 
-    def __init__(self, config: Path) -> None:
-        self.config = config
+    def __init__(self, config: Path, kind: str = "mqtt") -> None:
+        self.config, self._kind = config, kind
         self._log = config.with_suffix(".log")
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -59,7 +59,7 @@ class Connector:
         return read_status(self.config.with_name("outbox.sqlite"))
 
     def start(self) -> None:
-        command = [sys.executable, "-m", "twinledger.cli", "connect", "mqtt", "--config"]
+        command = [sys.executable, "-m", "twinledger.cli", "connect", self._kind, "--config"]
         with self._log.open("ab") as log:
             self._process = subprocess.Popen([*command, str(self.config)], stdout=log, stderr=log)
 

@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 from typing import Annotated, Final, Literal, Self
 
-from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from twinledger.connectors.mapping.settings import (
     File,
@@ -17,7 +17,6 @@ from twinledger.connectors.mapping.settings import (
 )
 from twinledger.files.settings import (
     KAFKA_PREFIX,
-    MQTT_PREFIX,
     Section,
     read_settings,
     setting_variables,
@@ -162,16 +161,3 @@ def load(path: Path) -> Settings:
     settings = read_settings(path, Settings, setting_variables(KAFKA_PREFIX))
     require_readers_kept(path, KAFKA_PREFIX, "recording", settings.recording)
     return settings
-
-
-class _AnyTables(Section):
-    model_config = ConfigDict(extra="allow")
-
-
-def is_for_kafka(path: Path) -> bool:
-    """Tells the settings of this connector from those for MQTT."""
-    if not path.is_file():  # a pipe can be read only once
-        return False
-    if tables := read_settings(path, _AnyTables).model_fields_set & {"cluster", "broker"}:
-        return "cluster" in tables
-    return bool(setting_variables(KAFKA_PREFIX)) and not setting_variables(MQTT_PREFIX)

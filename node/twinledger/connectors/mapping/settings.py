@@ -5,10 +5,11 @@ import tomllib
 from collections.abc import Iterable
 from datetime import tzinfo
 from pathlib import Path
-from typing import Annotated, Literal, Self
+from typing import Annotated, Any, Literal, Self
 
 from pydantic import (
     AfterValidator,
+    ConfigDict,
     Field,
     PlainValidator,
     ValidationInfo,
@@ -16,7 +17,14 @@ from pydantic import (
 )
 
 from twinledger.connectors.readings import Reading
-from twinledger.files.settings import Section
+from twinledger.files.settings import (
+    KAFKA_PREFIX,
+    MQTT_PREFIX,
+    OPCUA_PREFIX,
+    Section,
+    read_settings,
+    setting_variables,
+)
 from twinledger.files.text import plain_text
 from twinledger.inputs.unit_names import unit_named
 from twinledger.inputs.zones import DEVICE, read_zone
@@ -87,12 +95,32 @@ class MetricsSection(Section):
     listen: Address | None = None
 
 
-class PayloadMapping(_WithReaders):
-    """A mapping from payloads to a series or a property. Keys ending in `_at` are JSON paths."""
+class Destination(_WithReaders):
+    """The series or the property to which a mapping's readings go, and the source's unit."""
 
     twin: str
     series: str | None = None
     property: str | None = None
+    unit: Annotated[str, AfterValidator(unit_named)] | None = None
+
+    @model_validator(mode="after")
+    def _check_kind(self) -> Self:
+        if (self.series is None) == (self.property is None):
+            raise ValueError("name either a series or a property")
+        return self
+
+    def _check_names(self, twin: str, name: str) -> None:
+        """Takes an example of each template."""
+        try:
+            escape_twin_id(twin)
+            names.path(escape_path(name), MAX_DEPTH)
+        except LedgerError as error:
+            raise ValueError(error.message) from error
+
+
+class PayloadMapping(Destination):
+    """A mapping from payloads to a series or a property. Keys ending in `_at` are JSON paths."""
+
     each_at: JsonPath | None = None
     """A list of readings, within each of which the other paths begin."""
     value_at: JsonPath | None = None
@@ -105,7 +133,6 @@ class PayloadMapping(_WithReaders):
     time_at: JsonPath | None = None
     time_unit: Literal["s", "ms", "us", "ns"] | None = None
     time_zone: Annotated[tzinfo | None, PlainValidator(_zone)] = None
-    unit: Annotated[str, AfterValidator(unit_named)] | None = None
     unit_at: JsonPath | None = None
 
     def is_bare(self) -> bool:
@@ -114,8 +141,6 @@ class PayloadMapping(_WithReaders):
 
     @model_validator(mode="after")
     def _check(self) -> Self:
-        if (self.series is None) == (self.property is None):
-            raise ValueError("name either a series or a property")
         if self.unit and self.unit_at:
             raise ValueError("give either unit or unit_at")
         if self.text and self.numeric:
@@ -125,14 +150,6 @@ class PayloadMapping(_WithReaders):
         if (self.time_at or self.unit_at) and not self.value_at:
             raise ValueError("time_at and unit_at need value_at")
         return self
-
-    def _check_names(self, twin: str, name: str) -> None:
-        """Takes an example of each template."""
-        try:
-            escape_twin_id(twin)
-            names.path(escape_path(name), MAX_DEPTH)
-        except LedgerError as error:
-            raise ValueError(error.message) from error
 
 
 class RecordingSection(_WithReaders):
@@ -144,7 +161,7 @@ class RecordingSection(_WithReaders):
     copies: int = Field(default=0, ge=0, le=32)
     ignore_rules: bool = False
 
-    def check_properties(self, mappings: Iterable[PayloadMapping]) -> None:
+    def check_properties(self, mappings: Iterable[Destination]) -> None:
         """Raises ValueError if readers apply to the mapping of a property."""
         for each in mappings:
             if each.property and (each.is_private() or self.is_private()):
@@ -152,6 +169,19 @@ class RecordingSection(_WithReaders):
                     f"every member would see the property {each.property}; give readers and keep"
                     " only to the mappings of series"
                 )
+
+
+class OutboxSection(RecordingSection):
+    """The file in which readings wait for the ledger."""
+
+    file: File = Field(default=Path("outbox.sqlite"), validate_default=True)
+    max_mib: int = Field(default=1024, ge=1)
+    inherit_from: str = ""
+
+    def options(self) -> dict[str, Any]:
+        """Returns the arguments of `Outbox` that this table sets, besides its file."""
+        options = {key: value for key, value in self if key not in ("file", "max_mib")}
+        return options | {"max_bytes": self.max_mib << 20}
 
 
 def require_readers_kept(path: Path, prefix: str, table: str, section: RecordingSection) -> None:
@@ -174,3 +204,19 @@ def _variable_that_loses(path: Path, prefix: str, name: str, key: str) -> str | 
             return table
     spellings = table + key.upper(), table[:-1] + key.upper()
     return next((each for each in os.environ if each.upper() in spellings), None)
+
+
+class _AnyTables(Section):
+    model_config = ConfigDict(extra="allow")
+
+
+def connector_of(path: Path) -> str:
+    """Returns the connector for which a settings file is: mqtt, kafka or opcua."""
+    if path.is_file():  # a pipe can be read only once
+        tables = read_settings(path, _AnyTables).model_fields_set
+        for table, connector in (("cluster", "kafka"), ("broker", "mqtt"), ("server", "opcua")):
+            if table in tables:
+                return connector
+        prefixes = {MQTT_PREFIX: "mqtt", KAFKA_PREFIX: "kafka", OPCUA_PREFIX: "opcua"}
+        return next((it for prefix, it in prefixes.items() if setting_variables(prefix)), "mqtt")
+    return "mqtt"

@@ -78,16 +78,8 @@ async def run(
         settings.outbox.file,
         profile=settings.ledger.profile,
         identity=identity,
-        inherit_from=settings.outbox.inherit_from,
-        max_bytes=settings.outbox.max_mib << 20,
-        max_age_seconds=settings.outbox.max_age_seconds,
-        one_by_one=settings.outbox.one_by_one,
-        public=settings.outbox.public,
-        readers=settings.outbox.readers,
-        keep=settings.outbox.keep,
-        copies=settings.outbox.copies,
-        ignore_rules=settings.outbox.ignore_rules,
         on_problem=on_problem,
+        **settings.outbox.options(),
     )
     async with outbox:
         connector = _Connector(settings, identity, outbox, on_subscribed)

@@ -17,8 +17,8 @@ from twinledger.connectors.mapping.settings import (
     File,
     LedgerSection,
     MetricsSection,
+    OutboxSection,
     PayloadMapping,
-    RecordingSection,
     require_readers_kept,
 )
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
@@ -76,14 +76,6 @@ class BrokerSection(Section):
         if (self.key and not self.certificate) or (self.password_file and not self.username):
             raise ValueError("key needs a certificate, and password_file a username")
         return self
-
-
-class OutboxSection(RecordingSection):
-    """The file in which readings wait for the ledger."""
-
-    file: File = Field(default=Path("outbox.sqlite"), validate_default=True)
-    max_mib: int = Field(default=1024, ge=1)
-    inherit_from: str = ""
 
 
 class ReadingMapping(PayloadMapping):

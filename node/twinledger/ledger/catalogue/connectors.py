@@ -232,4 +232,39 @@ CONNECTORS: dict[Code, Entry] = {
         "record with the connector's option --move TOPIC:PARTITION=OFFSET.",
         STATE,
     ),
+    # OPC UA.
+    Code.OPCUA_UNAVAILABLE: Entry(
+        "The OPC UA server cannot be used now",
+        "If this lasts, check the server and server.address. A running connector keeps trying, "
+        "and then reads what it has missed from the server's history, or notes a gap.",
+        DOWN,
+        waiting_helps=True,
+    ),
+    Code.OPCUA_REFUSED: Entry(
+        "The OPC UA server and the connector do not accept each other",
+        "Check the security, the certificates, the username and the password under [server].",
+        DENIED,
+    ),
+    Code.VARIABLE_UNUSABLE: Entry(
+        "A variable of the OPC UA server cannot be recorded",
+        "Correct its node under [[variables]], or remove it there. The other variables go on.",
+        INVALID,
+    ),
+    Code.VALUE_NOT_GOOD: Entry(
+        "The OPC UA server marks a value as bad or uncertain, so it is not recorded",
+        "Check the sensor and its connection to the server.",
+        STATE,
+    ),
+    Code.SOURCE_TIME_DOUBTFUL: Entry(
+        "The times of the OPC UA server's values may be wrong",
+        "Set the clocks of the server and its devices, and have it send source times. Values are "
+        "recorded with the times that it gives them.",
+        STATE,
+    ),
+    Code.READINGS_MISSED: Entry(
+        "There is a gap: values of the OPC UA server may be missing",
+        "The connector's status lists the gaps. To avoid them, have the server keep a history that "
+        "outlasts an outage.",
+        LOST,
+    ),
 }

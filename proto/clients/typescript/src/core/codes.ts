@@ -366,6 +366,12 @@ export type Code =
   | "KAFKA_REFUSED"
   | "MESSAGES_LOST"
   | "POSITION_UNUSABLE"
+  | "OPCUA_UNAVAILABLE"
+  | "OPCUA_REFUSED"
+  | "VARIABLE_UNUSABLE"
+  | "VALUE_NOT_GOOD"
+  | "SOURCE_TIME_DOUBTFUL"
+  | "READINGS_MISSED"
   | "FILE_UNREADABLE"
   | "FILE_AMBIGUOUS"
   | "FILE_TOO_LARGE"
@@ -768,6 +774,12 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   KAFKA_REFUSED: {"sentence": "Kafka and the connector do not accept each other", "nextStep": "Check the username, the password, the mechanism and the certificates under [cluster], and Kafka's access lists for the topics and the group."},
   MESSAGES_LOST: {"sentence": "There is a gap: Kafka deleted messages before they were recorded", "nextStep": "Have their source send them again, and raise the topic's retention. The connector goes on with the oldest message that is left."},
   POSITION_UNUSABLE: {"sentence": "The connector cannot tell which of Kafka's messages are recorded", "nextStep": "Check ledger.positions and cluster.brokers. If they are right, name the next message to record with the connector's option --move TOPIC:PARTITION=OFFSET."},
+  OPCUA_UNAVAILABLE: {"sentence": "The OPC UA server cannot be used now", "nextStep": "If this lasts, check the server and server.address. A running connector keeps trying, and then reads what it has missed from the server's history, or notes a gap.", "waitingHelps": true},
+  OPCUA_REFUSED: {"sentence": "The OPC UA server and the connector do not accept each other", "nextStep": "Check the security, the certificates, the username and the password under [server]."},
+  VARIABLE_UNUSABLE: {"sentence": "A variable of the OPC UA server cannot be recorded", "nextStep": "Correct its node under [[variables]], or remove it there. The other variables go on."},
+  VALUE_NOT_GOOD: {"sentence": "The OPC UA server marks a value as bad or uncertain, so it is not recorded", "nextStep": "Check the sensor and its connection to the server."},
+  SOURCE_TIME_DOUBTFUL: {"sentence": "The times of the OPC UA server's values may be wrong", "nextStep": "Set the clocks of the server and its devices, and have it send source times. Values are recorded with the times that it gives them."},
+  READINGS_MISSED: {"sentence": "There is a gap: values of the OPC UA server may be missing", "nextStep": "The connector's status lists the gaps. To avoid them, have the server keep a history that outlasts an outage."},
   FILE_UNREADABLE: {"sentence": "The file cannot be read", "nextStep": "Check that the file is complete and of the expected kind, or save it again. Nothing was recorded."},
   FILE_AMBIGUOUS: {"sentence": "The file can be read in more than one way", "nextStep": "Add the option that the message names. Nothing was recorded."},
   FILE_TOO_LARGE: {"sentence": "The file exceeds a limit", "nextStep": "Split the file, or remove the part that the message names. Nothing was recorded."},

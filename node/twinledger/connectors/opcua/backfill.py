@@ -1,0 +1,187 @@
+"""Reads the values that a subscription has missed from the server's history.
+
+A history counts as complete only as far as it shows that: it must reach back to the last stored
+value, and forward to the first live one. Every other stretch becomes a gap.
+"""
+
+from collections import deque
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from asyncua import ua
+from asyncua.ua.status_codes import StatusCodes
+
+from twinledger.connectors import Reading
+from twinledger.connectors.opcua.intake import Intake
+from twinledger.connectors.opcua.session import Fault, Session
+from twinledger.connectors.opcua.values import Change, change_of, datetime_of
+from twinledger.connectors.opcua.variables import Cause, Variable
+
+PAGE_VALUES: Final = 200
+_NODES_MAX: Final = 100
+_SPREAD_US: Final = 60 * 10**6
+"""How far apart the positions of variables may be that share a request, and so its period."""
+_IDLE_PAGES_MAX: Final = 10
+"""A slow server may answer with an empty page, but not for ever."""
+_END_MARGIN_US: Final = 1000
+"""The end of a period is left out, and some servers count in milliseconds."""
+_NO_VALUE: Final = (StatusCodes.BadBoundNotFound, StatusCodes.BadBoundNotSupported)
+_HOLE: Final = (StatusCodes.BadNoData, StatusCodes.BadDataLost)
+_TOO_MUCH: Final = (
+    StatusCodes.BadTooManyOperations,
+    StatusCodes.BadResponseTooLarge,
+    StatusCodes.BadEncodingLimitsExceeded,
+)
+
+
+class _Stretch:
+    """The history of one variable, from its position to a live value."""
+
+    def __init__(self, variable: Variable, end: Change, intake: Intake, started_us: int) -> None:
+        self.variable, self.end, self.point = variable, end, b""
+        self.is_finished = False
+        self.reached_us = variable.known_us
+        """The values up to this time are stored, or lie in a gap."""
+        self._intake, self._started_us = intake, started_us
+        self._doubt: Cause | None = Cause.HISTORY_SHORT
+        """The reason why values may be missing just after `reached_us`."""
+        self._stored_us = self.reached_us
+        """A request may begin before this time, for the sake of other variables."""
+        self._seen_us, self._idle_pages, self._has_ended = 0, 0, False
+
+    def take(self, result: ua.HistoryReadResult) -> bool:
+        """Adds a page to the intake, and returns whether another one must be read."""
+        seen_us, values = self._seen_us, getattr(result.HistoryData, "DataValues", None) or ()
+        if not self.point:
+            self._stored_us = self.reached_us
+        for data in values:
+            self._take(change_of(self.variable, data, 0))
+        self.point = result.ContinuationPoint or b""
+        self._idle_pages = 0 if self._seen_us > seen_us else self._idle_pages + 1
+        # asyncua's server cuts a full page off without a continuation point.
+        has_more = bool(self.point) or len(values) >= PAGE_VALUES
+        return has_more and not self._has_ended and self._idle_pages < _IDLE_PAGES_MAX
+
+    def _take(self, change: Change) -> None:
+        if change.status in _NO_VALUE or not change.time_us:
+            return
+        self._seen_us = max(self._seen_us, change.time_us)
+        if change.time_us >= self.end.time_us:
+            self._has_ended |= change.status not in _HOLE
+        elif change.status in _HOLE:
+            self._doubt = Cause.HISTORY_SHORT
+        elif change.time_us > self._stored_us:
+            self._reach(change.time_us)
+            self._intake.add(self.variable, change, "history")
+        elif self.reached_us == self._stored_us:
+            self._doubt = None
+
+    def _reach(self, time_us: int) -> None:
+        if time_us > self.reached_us:
+            was_down = self.reached_us < self._started_us <= time_us
+            if cause := Cause.SERVER_DOWN if was_down else self._doubt:
+                self._intake.note_gap(self.variable, self.reached_us, time_us, cause)
+            self.reached_us, self._doubt = time_us, None
+
+    def finish(self, failure: Cause | None = None) -> None:
+        """Notes the gap before the live value, if there is one."""
+        # A history need not have a value that is not good, so then its end cannot be checked.
+        is_short = not self._has_ended and (self.point or isinstance(self.end.outcome, Reading))
+        self._doubt = failure or (Cause.HISTORY_SHORT if is_short else self._doubt)
+        self._reach(self.end.time_us)
+        self.is_finished = True
+
+
+class History:
+    """The history that one session can read."""
+
+    def __init__(self, session: Session, intake: Intake) -> None:
+        self._session, self._intake = session, intake
+        limits = session.limits
+        self._nodes_max = min(_NODES_MAX, limits.history_nodes, limits.history_points)
+        self._has_bounds = True
+
+    async def backfill(self, ends: Mapping[Variable, Change]) -> None:
+        """See `Backfill`."""
+        started_us = self._session.started_us
+        stretches = (_Stretch(*each, self._intake, started_us) for each in ends.items())
+        waiting = deque(sorted(stretches, key=lambda each: each.reached_us))
+        while waiting:
+            group = self._next_group(waiting)
+            try:
+                await self._read(group)
+            except Fault as fault:
+                await self._session.ping()  # after an outage the history is read again
+                if fault.status in _TOO_MUCH and len(group) > 1:
+                    self._nodes_max = len(group) // 2
+                else:
+                    for each in (*group, *waiting):
+                        each.finish(Cause.NO_HISTORY)
+                    return
+            waiting.extendleft(each for each in reversed(group) if not each.is_finished)
+
+    def _next_group(self, waiting: deque[_Stretch]) -> list[_Stretch]:
+        group = [waiting.popleft()]
+        while waiting and len(group) < self._nodes_max:
+            if abs(waiting[0].reached_us - group[0].reached_us) > _SPREAD_US:
+                break
+            group.append(waiting.popleft())
+        for each in group:
+            each.point = b""
+        return group
+
+    async def _read(self, group: list[_Stretch]) -> None:
+        """Follows one request's continuation points. Some stretches may then need another."""
+        details = ua.ReadRawModifiedDetails(
+            IsReadModified=False,
+            StartTime=datetime_of(min(each.reached_us for each in group)),
+            EndTime=datetime_of(max(each.end.time_us for each in group) + _END_MARGIN_US),
+            NumValuesPerNode=PAGE_VALUES,
+            ReturnBounds=self._has_bounds,
+        )
+        reading = group
+        while reading:
+            results = await self._request(details, reading)
+            for stretch, result in zip(reading, results, strict=True):
+                if result.StatusCode.is_bad():
+                    stretch.point = b""
+                    if not self._can_retry(result.StatusCode.value, details, len(group)):
+                        stretch.finish(Cause.NO_HISTORY)
+                elif not stretch.take(result):
+                    stretch.finish()
+            await self._intake.commit()
+            if unneeded := [each for each in reading if each.point and each.is_finished]:
+                with suppress(Fault):  # the next request tells whether the server has failed
+                    await self._request(details, unneeded, releases=True)
+            reading = [each for each in reading if each.point and not each.is_finished]
+
+    def _can_retry(self, status: int, details: ua.ReadRawModifiedDetails, count: int) -> bool:
+        """Makes the next request one that the server may accept, if there is such a one."""
+        if status == StatusCodes.BadBoundNotSupported and details.ReturnBounds:
+            self._has_bounds = False
+            return True
+        if status == StatusCodes.BadNoContinuationPoints and count > 1:
+            self._nodes_max = count // 2
+            return True
+        return False
+
+    async def _request(
+        self,
+        details: ua.ReadRawModifiedDetails,
+        stretches: Sequence[_Stretch],
+        *,
+        releases: bool = False,
+    ) -> list[ua.HistoryReadResult]:
+        request = ua.HistoryReadRequest()
+        request.Parameters.HistoryReadDetails = details
+        request.Parameters.TimestampsToReturn = ua.TimestampsToReturn.Source
+        request.Parameters.ReleaseContinuationPoints = releases
+        request.Parameters.NodesToRead = [
+            ua.HistoryReadValueId(
+                self._session.node_id(each.variable.mapping.node),
+                ContinuationPoint=each.point or None,
+            )
+            for each in stretches
+        ]
+        return await self._session.results(request, ua.HistoryReadResponse, len(stretches))

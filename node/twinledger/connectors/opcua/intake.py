@@ -1,0 +1,187 @@
+"""Stores each value of a subscription once, and finds out where values are missing.
+
+A change that a subscription reports is new, whatever its time. Its first value is not: it may be
+stored already, or others may have come between. The same holds after an overflow. So the intake
+first stores the history from the variable's position up to that value, and then the value if it is
+later than the position. Positions are stored with the readings, so a crash changes none of this.
+"""
+
+import time
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Final, TypeAlias
+
+from asyncua.ua.status_codes import StatusCodes
+
+from twinledger.client import Value
+from twinledger.connectors import Outbox, Reading
+from twinledger.connectors.mapping.clocks import JUMP_US
+from twinledger.connectors.opcua.values import Change
+from twinledger.connectors.opcua.variables import Cause, Phase, Variable
+from twinledger.connectors.problems import OTHERS
+from twinledger.files import platform
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+
+Changes: TypeAlias = Mapping[Variable, Sequence[Change]]
+Backfill: TypeAlias = Callable[[Mapping[Variable, Change]], Awaitable[None]]
+"""Stores the values that each variable had between its position and a change, or notes gaps."""
+
+OUTCOMES: Final = ("live", "history", "repeat", "bad", "uncertain", "unusable")
+_QUIET_SECONDS: Final = 60.0
+_VARIABLES: Final = "the variables"
+_UNCERTAIN: Final = 1
+"""The first two bits of a status code."""
+
+
+class Intake:
+    """Collects readings, positions and gaps, and stores them together.
+
+    Attributes:
+        counts: The values since the start, by `OUTCOMES`.
+        gap_count: The gaps since the start.
+    """
+
+    def __init__(self, outbox: Outbox) -> None:
+        self.counts, self.gap_count = Counter(dict.fromkeys(OUTCOMES, 0)), 0
+        self._outbox, self._problems = outbox, outbox.problems
+        self._readings: list[Reading] = []
+        self._changed: set[Variable] = set()
+        self._troubled: set[Variable] = set()
+        """The variables whose latest value is not good."""
+        self._recovered: dict[Variable, float] = {}
+        """Since when their values are good again, by the monotonic clock."""
+        self._now_us = platform.now_us()
+
+    async def store(self, changes: Changes, backfill: Backfill) -> None:
+        """Stores what a subscription has reported, after the values that are missing before it."""
+        self._now_us = platform.now_us()
+        self._end_problems()
+        while changes:
+            runs, rest = {}, {}
+            for variable, own in changes.items():
+                count = self._run_length(variable, own)
+                runs[variable] = own[:count]
+                if own[count:]:
+                    rest[variable] = own[count:]
+            if ends := {it: own[0] for it, own in runs.items() if self._is_behind(it, own[0])}:
+                await backfill(ends)
+            for variable, own in runs.items():
+                for change in own:
+                    self._take(variable, change)
+            await self.commit()
+            changes = rest
+
+    def _run_length(self, variable: Variable, changes: Sequence[Change]) -> int:
+        """Returns how many changes can follow each other without a look at the history."""
+        if changes[0].follows_overflow:
+            variable.phase = Phase.BEHIND
+        is_waiting = variable.phase is not Phase.LIVE and not _is_good(changes[0])
+        for count in range(1, len(changes)):
+            if is_waiting or changes[count].follows_overflow:
+                return count
+        return len(changes)
+
+    def _is_behind(self, variable: Variable, change: Change) -> bool:
+        """Returns whether the history is needed. Where it cannot help, this notes the gap."""
+        if variable.phase is Phase.LIVE or not variable.known_us or _is_placeholder(change):
+            return False
+        if not _is_good(change):
+            return variable.phase is Phase.BEHIND and change.time_us > variable.known_us
+        # The history cannot tell which values of a period that came twice are stored.
+        went_back = change.time_us <= variable.known_us or variable.latest_us < variable.highest_us
+        if went_back and variable.latest_us not in (0, change.time_us):
+            times = variable.latest_us, min(change.time_us, variable.known_us)
+            self.note_gap(variable, min(times) - 1, max(times) + 1, Cause.CLOCK)
+        return change.time_us > variable.known_us
+
+    def _take(self, variable: Variable, change: Change) -> None:
+        if not isinstance(reading := change.outcome, Reading):
+            if not variable.known_us:  # from now on an outage is a gap
+                variable.highest_us = min(change.time_us, self._now_us)
+                self._changed.add(variable)
+            if not _is_placeholder(change):
+                self.add(variable, change, "live")
+                if variable.phase is Phase.BEHIND:
+                    variable.phase = Phase.WAITING
+            return
+        if change.time_us == variable.latest_us:  # also when a status turns good again
+            is_unknown = variable.latest_value is None and variable.phase is not Phase.LIVE
+            is_repeat = is_unknown or reading.value == variable.latest_value
+            variable.latest_value = reading.value
+        else:
+            is_old = bool(variable.latest_us) and change.time_us <= variable.known_us
+            is_repeat = is_old and variable.phase is not Phase.LIVE
+        variable.phase = Phase.LIVE
+        if is_repeat:
+            self.counts["repeat"] += 1
+            self._note_recovery(variable)
+        else:
+            self.add(variable, change, "live")
+
+    def add(self, variable: Variable, change: Change, outcome: str) -> None:
+        """Adds a value that is not stored yet, or counts it if it is no reading."""
+        if not isinstance(change.outcome, Reading):
+            severity = change.status >> 30
+            self.counts[
+                "uncertain" if severity == _UNCERTAIN else "bad" if severity else "unusable"
+            ] += 1
+            self._troubled.add(variable)
+            self._recovered.pop(variable, None)
+            self._problems.report(variable.label, change.outcome)
+            return
+        if not change.has_source_time:
+            detail = (
+                f"{variable.label} has no source time, so it gets the server's or the arrival's"
+            )
+            self._problems.report(_VARIABLES, LedgerError(Code.SOURCE_TIME_DOUBTFUL, detail))
+        if (back_us := variable.latest_us - change.time_us) > JUMP_US:
+            detail = f"by {back_us // 60_000_000:,} minutes, for {variable.label}"
+            self._problems.report(_VARIABLES, LedgerError(Code.CLOCK_WENT_BACK, detail))
+        self._note_recovery(variable)
+        variable.latest_us, variable.latest_value = change.time_us, change.outcome.value
+        if variable.highest_us < change.time_us <= self._now_us + SAMPLE_LEAD_US_MAX:
+            variable.highest_us = change.time_us
+        self._readings.append(change.outcome)
+        self._changed.add(variable)
+        self.counts[outcome] += 1
+
+    def note_gap(self, variable: Variable, after_us: int, before_us: int, cause: Cause) -> None:
+        """Adds a gap, which is stored with the next readings."""
+        variable.add_gap(after_us, before_us, cause, self._now_us)
+        self._changed.add(variable)
+        self.gap_count += 1
+        detail = f"{cause}, for the {variable.subject}"
+        self._problems.report(_VARIABLES, LedgerError(Code.READINGS_MISSED, detail))
+
+    async def commit(self) -> None:
+        """Returns when all that was added is on disk. It waits while the outbox is full."""
+        marks: dict[str, Value] = {}
+        for variable in self._changed:
+            marks |= variable.take_marks()
+        readings, self._readings, self._changed = self._readings, [], set()
+        if marks:
+            await self._outbox.put(readings, marks)
+
+    def _note_recovery(self, variable: Variable) -> None:
+        if variable in self._troubled:
+            self._troubled.remove(variable)
+            self._recovered[variable] = time.monotonic()
+
+    def _end_problems(self) -> None:
+        """Ends those that have been quiet, also of a variable that has not changed since."""
+        self._problems.resolve(_VARIABLES, quiet_seconds=_QUIET_SECONDS)
+        quiet_since = time.monotonic() - _QUIET_SECONDS
+        for variable in [it for it, since in self._recovered.items() if since <= quiet_since]:
+            del self._recovered[variable]
+            self._problems.resolve(variable.label, quiet_seconds=_QUIET_SECONDS)
+        if not self._troubled:
+            self._problems.resolve(OTHERS, Code.VALUE_NOT_GOOD, _QUIET_SECONDS)
+
+
+def _is_good(change: Change) -> bool:
+    return isinstance(change.outcome, Reading)
+
+
+def _is_placeholder(change: Change) -> bool:
+    return change.status == StatusCodes.BadWaitingForInitialData

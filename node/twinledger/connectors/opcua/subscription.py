@@ -1,0 +1,145 @@
+"""Asks the server for the changes of the variables.
+
+The next changes are requested only when the last ones are on disk. Until then they wait in the
+server's queues, so the connector's memory does not grow when it falls behind.
+"""
+
+import time
+from collections.abc import Sequence
+from typing import Final, Self
+
+from asyncua import ua
+from asyncua.ua.attribute_ids import AttributeIds
+
+from twinledger.connectors.opcua.session import Session, batches, unavailable
+from twinledger.connectors.opcua.settings import ServerSection
+from twinledger.connectors.opcua.units import read_units
+from twinledger.connectors.opcua.values import Change, change_of, status_name
+from twinledger.connectors.opcua.variables import Phase, Variable
+from twinledger.files import platform
+from twinledger.ledger.errors import Code, LedgerError
+
+PUBLISHING_SECONDS: Final = 0.5
+_LIFETIME_SECONDS: Final = 120
+_MESSAGE_CHANGES_MAX: Final = 5000
+_MESSAGES_MAX: Final = 10
+"""How many messages are stored together when the server has more."""
+_SEQUENCE_MAX: Final = 2**32 - 1
+
+
+class Subscription:
+    """One subscription of a session. Its methods raise `Fault`, after which it is useless."""
+
+    def __init__(
+        self, session: Session, server: ServerSection, created: ua.CreateSubscriptionResult
+    ) -> None:
+        self._session, self._server, self._id = session, server, created.SubscriptionId
+        self._late_seconds = 2 * created.RevisedPublishingInterval / 1000
+        self._handles: list[Variable] = []
+        self._handle_of: dict[Variable, int] = {}
+        self._sequence = 0
+        """The number of the last message that had changes."""
+        self._is_acknowledged = True
+        self._heard_at = time.monotonic()
+
+    @classmethod
+    async def create(cls, session: Session, server: ServerSection) -> Self:
+        """Returns a subscription without variables."""
+        request = ua.CreateSubscriptionRequest()
+        request.Parameters = ua.CreateSubscriptionParameters(
+            RequestedPublishingInterval=1000 * PUBLISHING_SECONDS,
+            RequestedLifetimeCount=int(_LIFETIME_SECONDS / PUBLISHING_SECONDS),
+            RequestedMaxKeepAliveCount=1,
+            MaxNotificationsPerPublish=_MESSAGE_CHANGES_MAX,
+            PublishingEnabled=True,
+        )
+        response = await session.call(request, ua.CreateSubscriptionResponse)
+        return cls(session, server, response.Parameters)
+
+    async def add(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
+        """Gives variables their units and subscribes to them. Returns those that were refused."""
+        session, refused = self._session, dict[Variable, LedgerError]()
+        for each in variables:
+            each.unit, each.phase = each.mapping.unit or "", Phase.BEHIND
+            if not session.has_namespace(each.mapping.node):
+                refused[each] = LedgerError(
+                    Code.VARIABLE_UNUSABLE, "the server lacks its namespace"
+                )
+        asked = [each for each in variables if each not in refused and not each.unit]
+        units = await read_units(session, [session.node_id(each.mapping.node) for each in asked])
+        for each, unit in zip(asked, units, strict=True):
+            if isinstance(unit, LedgerError):
+                refused[each] = unit
+            else:
+                each.unit = unit
+        usable = [each for each in variables if each not in refused]
+        for batch in batches(usable, session.limits.monitored_items):
+            refused |= await self._monitor(batch)
+        return refused
+
+    async def _monitor(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
+        request, refused = ua.CreateMonitoredItemsRequest(), {}
+        request.Parameters.SubscriptionId = self._id
+        request.Parameters.TimestampsToReturn = ua.TimestampsToReturn.Both
+        request.Parameters.ItemsToCreate = [*map(self._item, variables)]
+        results = await self._session.results(
+            request, ua.CreateMonitoredItemsResponse, len(variables)
+        )
+        for variable, result in zip(variables, results, strict=True):
+            variable.queue_size = result.RevisedQueueSize or self._server.queue_size
+            if not result.StatusCode.is_good():
+                detail = f"the server answers {status_name(result.StatusCode.value)}"
+                refused[variable] = LedgerError(Code.VARIABLE_UNUSABLE, detail)
+        return refused
+
+    def _item(self, variable: Variable) -> ua.MonitoredItemCreateRequest:
+        if variable not in self._handle_of:
+            self._handle_of[variable] = len(self._handles)
+            self._handles.append(variable)
+        parameters = ua.MonitoringParameters(
+            ClientHandle=self._handle_of[variable],
+            SamplingInterval=1000 * self._server.sampling_seconds,
+            QueueSize=self._server.queue_size,
+            DiscardOldest=True,
+        )
+        value = ua.ReadValueId(self._session.node_id(variable.mapping.node), AttributeIds.Value)
+        return ua.MonitoredItemCreateRequest(value, ua.MonitoringMode.Reporting, parameters)
+
+    async def receive(self) -> dict[Variable, list[Change]]:
+        """Returns the next changes of each variable in their order; none at a sign of life."""
+        changes: dict[Variable, list[Change]] = {}
+        for _ in range(_MESSAGES_MAX):
+            if not await self._receive_into(changes):
+                break
+        is_late = time.monotonic() - self._heard_at > self._late_seconds
+        self._heard_at = time.monotonic()
+        for variable, own in changes.items():
+            # Some servers do not flag an overflow, and none does so for a queue of one value.
+            if len(own) >= variable.queue_size and (is_late or variable.queue_size > 1):
+                own[0] = own[0]._replace(follows_overflow=True)
+        return changes
+
+    async def _receive_into(self, changes: dict[Variable, list[Change]]) -> bool:
+        """Adds one message, and returns whether the server has more."""
+        request = ua.PublishRequest()
+        if not self._is_acknowledged:
+            acknowledgement = ua.SubscriptionAcknowledgement(self._id, self._sequence)
+            request.Parameters.SubscriptionAcknowledgements = [acknowledgement]
+        result = (await self._session.call(request, ua.PublishResponse)).Parameters
+        message, now_us = result.NotificationMessage, platform.now_us()
+        self._is_acknowledged = not message.NotificationData
+        if message.NotificationData:
+            if self._sequence and message.SequenceNumber != self._sequence % _SEQUENCE_MAX + 1:
+                raise unavailable("a message of the subscription is missing")
+            self._sequence = message.SequenceNumber
+        for notification in message.NotificationData or ():
+            if isinstance(notification, ua.StatusChangeNotification):
+                raise unavailable(
+                    f"it ends the subscription ({status_name(notification.Status.value)})"
+                )
+            for item in getattr(notification, "MonitoredItems", None) or ():
+                if item.ClientHandle >= len(self._handles):
+                    raise unavailable("it reports a variable that was not asked for")
+                variable = self._handles[item.ClientHandle]
+                changes.setdefault(variable, []).append(change_of(variable, item.Value, now_us))
+        return bool(result.MoreNotifications)

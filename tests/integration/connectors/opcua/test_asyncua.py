@@ -1,0 +1,204 @@
+"""The OPC UA connector against asyncua's server, from the settings file to the ledger."""
+
+import json
+import uuid
+import warnings
+from datetime import UTC, datetime
+
+import pytest
+from asyncua import ua
+
+from tests.support.connectors.opcua import (
+    START_US,
+    command,
+    connector,
+    node_text,
+    settings_file,
+    until,
+)
+from twinledger.client import Code
+from twinledger.connectors import read_status, store
+from twinledger.connectors.opcua import backfill, browsing, running
+from twinledger.connectors.opcua.settings import load
+
+OPEN = 'security = "none"'
+UNECE = "http://www.opcfoundation.org/UA/units/un/cefact"
+FAHRENHEIT = ua.EUInformation(UNECE, int.from_bytes(b"FAH"), ua.LocalizedText("Grad F"))
+MODEL = {
+    "@context": "dtmi:dtdl:context;2",
+    "@id": "dtmi:clinic:Pump;1",
+    "@type": "Interface",
+    "contents": [
+        {
+            "@type": ["Telemetry", "Temperature"],
+            "name": it,
+            "schema": "double",
+            "unit": "degreeCelsius",
+        }
+        for it in ("heat", "odd")
+    ],
+}
+
+
+def values(site, twin, series):
+    with warnings.catch_warnings(action="ignore"):
+        return [*site.client().twins.samples(twin, series).values]
+
+
+def until_settled(config, count):
+    def is_settled():
+        status = read_status(config.with_name("outbox.sqlite"))
+        return status.accepted >= count and not status.waiting
+
+    until(is_settled)
+
+
+def test_a_proposal_runs_as_it_is_and_records_every_usable_type(site, plc, tmp_path):
+    machine, name = plc.machine()
+    guid = uuid.UUID(int=7)
+    kinds = {
+        "flow l/s": (ua.Variant(0.1, ua.VariantType.Float), 0.1),
+        "count": (ua.Variant(7, ua.VariantType.UInt16), 7),
+        "on": (True, True),
+        'say "ä"': ("0071", "0071"),
+        "levels": ([1.5, 2.5], [1.5, 2.5]),
+        "since": (datetime(2026, 1, 2, tzinfo=UTC), "2026-01-02T00:00:00Z"),
+        "state": (ua.LocalizedText("running"), "running"),
+        "batch": (guid, str(guid)),
+    }
+    for label, (value, _) in kinds.items():
+        plc.variable(machine, label, value, unit=FAHRENHEIT if label == "count" else None)
+    plc.variable(machine, "range", ua.Range(0, 1))
+    plc.variable(machine, "spectrum", [0.1] * 500)
+    inner = plc.run(machine.add_object(plc.index, "motor"))
+    plc.run(inner.add_reference(machine, ua.ObjectIds.Organizes))  # a cycle
+    config, proposal = settings_file(tmp_path, site, plc.address, OPEN), tmp_path / "plant.toml"
+    site.identity("clinic").save(tmp_path / "admin.key")
+
+    printed = command("opcua", config, "--browse", proposal, "--under", node_text(name)).output
+    assert "adds 8 variables of 1 twin" in printed
+    assert "1 with a structure" in printed
+    assert "1 with a value that is too large" in printed
+    assert "# the server's unit is degreeFahrenheit" in proposal.read_text()
+    assert "FAILED  the twins" in command("opcua", proposal, "--check").output
+    for expected in ("Created 1 twin.", "Created 0 twins."):
+        assert (
+            expected in command("opcua", proposal, "--create-twins", tmp_path / "admin.key").output
+        )
+    assert command("opcua", proposal, "--check").exit_code == 0
+    with connector(proposal, site):
+        until_settled(proposal, len(kinds))
+    recorded = [values(site, name, each.row().name) for each in load(proposal).variables]
+    assert recorded == [[expected] for _, expected in kinds.values()]
+    again = command(
+        "opcua", proposal, "--browse", tmp_path / "more.toml", "--under", node_text(name)
+    )
+    assert "8 mapped already" in again.output
+
+
+def test_browsing_is_bounded_and_overwrites_nothing(site, plc, tmp_path, monkeypatch):
+    plc.machine()
+    config = settings_file(tmp_path, site, plc.address, OPEN)
+    assert "needs a new file" in command("opcua", config, "--browse", config).output
+    new = tmp_path / "plant.toml"
+    assert "no such node" in command("opcua", config, "--browse", new, "--under", "i=999999").output
+    monkeypatch.setattr(browsing, "REFERENCES_MAX", 1)
+    assert "--under NODE" in command("opcua", config, "--browse", new).output
+    assert not new.exists()
+
+
+def test_a_password_goes_only_to_the_server_with_the_pinned_certificate(
+    site, plc, tmp_path, caplog
+):
+    def check(password, fingerprints):
+        (tmp_path / "password").write_text(f"{password}\n")
+        lines = f'username = "line"\npassword_file = "password"\nfingerprints = {fingerprints}'
+        output = command(
+            "opcua", settings_file(tmp_path, site, plc.address, lines), "--check"
+        ).output
+        assert password not in output + caplog.text
+        return output
+
+    assert "certificate is unknown" in (unknown := check("sesame", []))
+    assert plc.fingerprint in unknown
+    assert "is not the one in server.fingerprints" in check("sesame", ["0" * 64])
+    assert plc.passwords == []
+    assert "refuses the login of line" in check("wrong-word", [plc.fingerprint])
+    assert "accepts the login, encrypted by Basic256Sha256" in check("sesame", [plc.fingerprint])
+    assert (tmp_path / "opcua-client.key").stat().st_mode & 0o077 == 0
+
+
+def test_a_mode_that_the_server_lacks_is_not_replaced_by_another(site, plc, tmp_path):
+    config = settings_file(tmp_path, site, plc.address, 'security = "sign"')
+    result = command("opcua", config, "--check")
+    assert result.exit_code == 1
+    assert "only None by None, SignAndEncrypt by Basic256Sha256" in result.output
+
+
+def test_units_are_converted_and_values_that_are_not_good_are_only_counted(site, plc, tmp_path):
+    machine, name = plc.machine()
+    site.client().models.add(MODEL)
+    site.client().twins.create(name, model=MODEL["@id"])
+    heat = plc.variable(machine, "heat", 32.0, unit=FAHRENHEIT)
+    plc.variable(machine, "odd", 1.0, unit=ua.EUInformation("urn:own", 1, ua.LocalizedText("glow")))
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "heat", "odd")
+    assert "it is in" in command("opcua", config, "--check").output
+    with connector(config, site) as problems:
+        plc.set(heat, 50.0, "UncertainSensorNotAccurate")
+        plc.set(heat, 60.0, "BadSensorFailure")
+        plc.set(heat, float("nan"), second=70)
+        plc.set(heat, 212.0, "GoodLocalOverride")
+        until_settled(config, 3)
+    assert values(site, name, "heat") == [0, 100]
+    assert {each.code for each in problems} == {
+        Code.VALUE_NOT_GOOD,
+        Code.NOT_FINITE,
+        Code.UNIT_MISMATCH,
+    }
+
+
+@pytest.mark.parametrize("has_points", [True, False], ids=["continued", "cut off"])
+def test_an_outage_is_filled_from_the_history_or_stays_known_as_a_gap(
+    site, plc, tmp_path, monkeypatch, has_points
+):
+    monkeypatch.setattr(store, "SEEN_MAX", 0)  # the outbox recognises no repeat
+    monkeypatch.setattr(backfill, "PAGE_VALUES", 3)
+    storage = plc.server.iserver.history_manager.storage
+    monkeypatch.setattr(storage, "max_history_data_response_size", 2 if has_points else 100)
+    machine, name = plc.machine()
+    site.client().twins.create(name)
+    depths = {"long": 100, "short": 3, "none": 0}
+    nodes = [plc.variable(machine, label, history=depth) for label, depth in depths.items()]
+    plc.variable(machine, "still")
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, *depths, "still")
+    with connector(config, site):
+        until_settled(config, 4)
+    for node in nodes:
+        for number in range(1, 10):
+            plc.set(node, float(number))
+    for node in nodes[:2]:
+        plc.until_historized(node, 9.0)
+    with connector(config, site) as problems:
+        until_settled(config, 4 + 9 + 3 + 1)
+    recorded = [values(site, name, each) for each in (*depths, "still")]
+    assert recorded == [[*range(10)], [0, 7, 8, 9], [0, 9], [0]]
+    assert [each.code for each in problems] == [Code.READINGS_MISSED]
+    gaps = json.loads(command("status", config, "--json").stdout)["gaps"]
+    periods = {it["name"]: (it["after_us"] - START_US, it["before_us"] - START_US) for it in gaps}
+    assert periods == {"short": (0, 7_000_000), "none": (0, 9_000_000)}
+    assert f"none of {name}" in command("status", config).output
+
+
+def test_a_variable_that_the_server_gets_later_is_recorded_from_then(
+    site, plc, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(running, "_RETRY_SECONDS", 0)
+    machine, name = plc.machine()
+    site.client().twins.create(name)
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "late")
+    with connector(config, site) as problems:
+        assert "BadNodeIdUnknown" in problems[0].message
+        plc.variable(machine, "late", 5.0)
+        until_settled(config, 1)
+    assert problems[1].ended
+    assert set(values(site, name, "late")) == {5}

@@ -1,0 +1,192 @@
+"""Each value is stored once, and every stretch that may lack some is filled or noted."""
+
+import random
+from contextlib import suppress
+
+import pytest
+from asyncua import ua
+
+from tests.support.connectors.opcua_history import OVERFLOW, Recorder, Server, at, value
+from twinledger.client import Code, LedgerError
+from twinledger.connectors.opcua import backfill
+from twinledger.connectors.opcua.session import unavailable
+from twinledger.connectors.opcua.values import datetime_of
+from twinledger.connectors.opcua.variables import GAPS_MAX
+
+
+@pytest.fixture
+def recorder(monkeypatch):
+    """Has stored the value of second 1, and was then restarted."""
+    monkeypatch.setattr(backfill, "PAGE_VALUES", 3)
+    made = Recorder("flow", "heat", "level")
+    made.receive(1)
+    made.restart()
+    return made
+
+
+def test_the_first_value_of_a_subscription_is_not_stored_again(recorder):
+    recorder.receive(1, 2)
+    assert (recorder.values(), recorder.gaps()) == ([1, 2], [])
+
+
+@pytest.mark.parametrize(
+    ("history", "values", "gaps"),
+    [
+        (range(12), range(1, 10), []),
+        (range(5, 12), [1, 5, 6, 7, 8, 9], [(1, 5)]),
+        (range(4), [1, 2, 3, 9], [(3, 9)]),
+        ((), [1, 9], [(1, 9)]),
+        ([1, 2, value(3, "BadDataLost"), 7, 9], [1, 2, 7, 9], [(2, 7)]),
+        ([1, value(3, "BadSensorFailure"), 7, 9], [1, 7, 9], []),
+        ([value(1, "BadBoundNotFound"), 7, 9], [1, 7, 9], [(1, 7)]),
+    ],
+    ids=["whole", "begins late", "ends early", "empty", "hole", "bad value", "no bound"],
+)
+def test_a_history_is_believed_only_as_far_as_it_reaches(recorder, history, values, gaps):
+    recorder.receive(9, server=Server(*history))
+    assert recorder.values() == [*values]
+    assert [gap[:2] for gap in recorder.gaps()] == gaps
+
+
+def test_the_time_in_which_the_server_was_down_is_a_gap_even_with_a_history(recorder):
+    recorder.receive(9, server=Server(1, 2, 8, 9, started_us=at(7)))
+    assert (recorder.values(), recorder.gaps()) == ([1, 2, 8, 9], [(2, 8, "SERVER_DOWN")])
+
+
+def test_an_overflow_within_a_message_is_filled_in_its_order(recorder):
+    recorder.receive(1, 2, value(6, flags=OVERFLOW), 7, server=Server(*range(8)))
+    assert (recorder.values(), recorder.gaps()) == ([*range(1, 8)], [])
+
+
+def test_a_variable_that_comes_back_bad_gets_its_history_at_once(recorder):
+    recorder.receive(value(5, "BadNoCommunication"), server=Server(1, 2, 3))
+    assert recorder.values() == [1, 2, 3]
+    recorder.receive(value(6, "UncertainLastUsableValue"), 3, 8)
+    assert (recorder.values(), recorder.gaps()) == ([1, 2, 3, 8], [])
+    assert (recorder.intake.counts["bad"], recorder.intake.counts["uncertain"]) == (3, 3)
+
+
+def test_waiting_for_initial_data_is_neither_a_gap_nor_a_problem(recorder):
+    recorder.receive(value(5, "BadWaitingForInitialData"), 1)
+    assert (recorder.values(), recorder.gaps(), recorder.problems.open) == ([1], [], ())
+
+
+def test_an_outage_is_a_gap_also_of_a_variable_that_was_never_good():
+    recorder = Recorder()
+    recorder.receive(value(1, "BadSensorFailure"))
+    recorder.restart()
+    recorder.receive(9)
+    assert (recorder.values(), [gap[:2] for gap in recorder.gaps()]) == ([9], [(1, 9)])
+
+
+def test_a_status_that_turns_good_again_repeats_nothing_but_another_value_counts(recorder):
+    recorder.receive(1, value(2, "BadSensorFailure"), 1, value(1, number=7.0))
+    assert recorder.values() == [1, 7]
+
+
+def test_after_a_clock_went_back_changes_are_recorded_and_the_history_doubles_none(recorder):
+    recorder.receive(1, 2000, 2001, 1000)
+    assert Code.CLOCK_WENT_BACK in [each.code for each in recorder.problems.open]
+    recorder.restart()
+    recorder.receive(2003, server=Server(1000, 1500, 2000, 2001, 2002, 2003))
+    assert recorder.values() == [1, 2000, 2001, 1000, 2002, 2003]
+    assert recorder.gaps() == [(1000, 2001, "CLOCK")]
+
+
+def test_an_older_first_value_may_be_stored_already_and_so_becomes_a_gap(recorder):
+    recorder.receive(0)
+    assert (recorder.values(), recorder.gaps()) == ([1], [(0, 1, "CLOCK")])
+
+
+def test_one_time_far_in_the_future_does_not_block_later_histories(recorder):
+    recorder.receive(1, 10**10, 2)
+    recorder.restart()
+    recorder.receive(4, server=Server(2, 3, 4))
+    assert (recorder.values()[2:], recorder.gaps()) == ([2, 3, 4], [])
+
+
+def test_a_value_without_a_source_time_gets_the_servers_or_that_of_its_arrival():
+    recorder = Recorder()
+    recorder.receive(ua.DataValue(1.0, ServerTimestamp=datetime_of(at(5))), ua.DataValue(2.0))
+    assert [each.time for each in recorder.readings] == [at(5), at(999)]
+    assert [each.code for each in recorder.problems.open] == [Code.SOURCE_TIME_DOUBTFUL]
+
+
+@pytest.mark.parametrize("number", [float("-inf"), 4.2e299, "42" * 1000, 2**64 - 42, ua.Range(4, 2)])
+def test_an_unusable_value_is_counted_and_never_quoted(number):
+    recorder = Recorder()
+    is_unsigned = isinstance(number, int)
+    recorder.receive(
+        value(1, number=ua.Variant(number, ua.VariantType.UInt64) if is_unsigned else number)
+    )
+    (problem,) = recorder.problems.open
+    assert (recorder.readings, recorder.intake.counts["unusable"]) == ([], 1)
+    assert str(number) not in str(problem)
+
+
+def test_the_oldest_gaps_are_merged_and_not_forgotten(recorder):
+    for second in range(2, GAPS_MAX + 4):
+        recorder.receive(value(second, flags=OVERFLOW))
+    assert (len(recorder.gaps()), recorder.gaps()[0]) == (GAPS_MAX, (1, 4, "SEVERAL"))
+
+
+def too_many(parameters):
+    if len(parameters.NodesToRead) > 1:
+        raise unavailable("too many", ua.StatusCodes.BadTooManyOperations)
+
+
+@pytest.mark.parametrize(
+    "refusal",
+    [
+        too_many,
+        lambda it: it.NodesToRead[1:] and ua.StatusCodes.BadNoContinuationPoints,
+        lambda it: it.HistoryReadDetails.ReturnBounds and ua.StatusCodes.BadBoundNotSupported,
+    ],
+    ids=["operations", "continuation points", "bounds"],
+)
+def test_a_request_is_fitted_to_limits_that_the_server_did_not_state(recorder, refusal):
+    server = Server(*range(10))
+    server.refusal = refusal
+    recorder.receive(9, server=server)
+    assert (recorder.values("level"), recorder.gaps("level")) == ([*range(1, 10)], [])
+
+
+def test_a_server_without_the_service_leaves_gaps(recorder):
+    def unsupported(_parameters):
+        raise unavailable("no", ua.StatusCodes.BadServiceUnsupported)
+
+    server = Server()
+    server.refusal = unsupported
+    recorder.receive(9, server=server)
+    assert (recorder.values("level"), recorder.gaps("level")) == ([1, 9], [(1, 9, "NO_HISTORY")])
+
+
+def test_a_history_that_never_ends_is_given_up_and_its_points_are_released(recorder):
+    server = Server(*[1] * 100)
+    recorder.receive(9, server=server)
+    assert (recorder.gaps(), server.points) == ([(1, 9, "HISTORY_SHORT")], {})
+
+
+def test_a_variable_that_is_far_ahead_of_another_in_one_request_still_gets_its_history(recorder):
+    recorder.receive(*range(1, 55), only="heat")
+    recorder.restart()
+    recorder.receive(58, server=Server(*range(59)))
+    assert recorder.values("heat") == recorder.values() == [*range(1, 59)]
+    assert recorder.gaps("heat") == []
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_outages_and_crashes_within_a_history_lose_and_double_nothing(recorder, seed):
+    chance = random.Random(seed)
+    for now in range(10, 100, 10):
+        server = Server(*range(now + 1))
+
+        def fail_sometimes(_parameters, server=server, now=now):
+            server.is_up = now == 90 or chance.random() < 0.6
+
+        server.refusal = fail_sometimes
+        with suppress(LedgerError):
+            recorder.receive(value(now, flags=OVERFLOW), server=server)
+        if chance.random() < 0.5:
+            recorder.restart()
+    assert (recorder.values("heat"), recorder.gaps("heat")) == ([*range(1, 91)], [])
