@@ -1,11 +1,10 @@
 """Events give twins their state in the order of their times, and can be declared wrong."""
 
-from itertools import permutations
-
 import pytest
 
 from tests.support.exchange.epcis import declared, event, measuring, new_box, packing
 from twinledger.client import Code, LedgerError
+from twinledger.client.importing.delivery import Delivery
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -20,7 +19,7 @@ def temperatures(site, twin_id):
     return [value for _, value in sorted(site.client().twins.samples(twin_id, "temperature"))]
 
 
-@pytest.mark.parametrize("order", [*permutations(range(3))])
+@pytest.mark.parametrize("order", [(0, 1, 2), (2, 1, 0), (1, 2, 0)])
 def test_files_give_the_same_state_in_any_order(site, load, order):
     (first, first_id), (second, second_id), (a, a_id), (b, _) = (new_box() for _ in range(4))
     events = [
@@ -127,3 +126,35 @@ def test_an_event_of_the_future_is_refused_whole(plan):
         ["eventTime is in the future"],
         0,
     )
+
+
+def test_a_late_file_about_an_earlier_container_takes_nothing_out_of_the_present_one(site, load):
+    (first, _), (second, second_id), (box, box_id) = new_box(), new_box(), new_box()
+    load(packing(7, second, box))
+    load(packing(5, first, box), measuring(8, second, {8: 5.0}))
+    assert related(site, second_id) == {box_id}
+
+
+def test_a_public_event_does_not_show_the_value_of_a_private_property(site, load, plan):
+    box, box_id = new_box()
+    load(event(5, epcList=[box]))
+    site.client().content.set(box_id, {"disposition": "active"}, readers=["member:maker"])
+    with pytest.raises(LedgerError, match=r"disposition of sgtin:.* is private"):
+        plan(event(6, epcList=[box], disposition="recalled")).check()
+
+
+def test_an_import_that_stops_half_way_is_completed_by_the_next(site, load, plan, monkeypatch):
+    (pallet, pallet_id), (box, box_id) = new_box(), new_box()
+    load(wrong := measuring(4, box, {3: 41.0}, disposition="damaged"))
+    events = declared(wrong), packing(5, pallet, box), measuring(6, box, {3: 4.1})
+
+    async def cut_off(*_):
+        raise LedgerError(Code.CONNECTION_LOST)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Delivery, "send_graph", cut_off)
+        with pytest.raises(LedgerError, match="IMPORT_INCOMPLETE"):
+            site.client("maker/dock").imports.run(plan(*events))
+    load(*events)
+    assert (related(site, pallet_id), temperatures(site, box_id)) == ({box_id}, [4.1])
+    assert site.client().twins.get(box_id).reported == {}

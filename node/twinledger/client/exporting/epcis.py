@@ -27,14 +27,13 @@ from twinledger.twins.custody import CustodyEntry, CustodyKind
 
 _WINDOW_SAMPLES: Final = 5_000
 _NAMESPACE: Final = {"twinledger": "urn:twinledger:"}
-_NO_EVENT: Final = "EPCIS has no event for them; an archive has them"
 
 
 class EpcisOmission(Reason):
     """The things that a document of EPCIS lacks."""
 
-    EVENTLESS_TWINS = "twins that no event names", _NO_EVENT
-    OTHER_VALUES = "twins' values that no event gave, if any", f"this counts the twins; {_NO_EVENT}"
+    EVENTLESS_TWINS = "twins that no event names", "an archive has them"
+    TWINS_AS_EVENTS = "twins of which it has only the events", "an archive has all their values"
     OTHER_CUSTODY = "sales, take-overs and reports of loss", "only hand-overs become events"
     PARTIAL_EVENTS = "incomplete events", "run the import that was interrupted again"
     HIDDEN_EVENTS = "periods of events that are private to others or gone", "export as a reader"
@@ -71,7 +70,7 @@ class _Document:
             named = len(self._named.intersection(things))
             output.counts["twins"] += named
             output.left_out[EpcisOmission.EVENTLESS_TWINS] += len(things) - named
-        output.left_out[EpcisOmission.OTHER_VALUES] = output.counts["twins"]
+        output.left_out[EpcisOmission.TWINS_AS_EVENTS] = output.counts["twins"]
         output.counts["events"] = len(self._written)
         is_private = f', "{PRIVATE_KEY}": true' * output.has_private_samples
         self._stream.write(f"\n]}}{is_private}}}\n")

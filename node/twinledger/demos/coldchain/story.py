@@ -75,11 +75,12 @@ async def play(stage: Stage) -> Ending:
         facts = await stage.evidence(WARM_BOX, "--alarm", "excursion")
 
     quarantined = [it for it in boxes if (await maker.twins.get(it)).reported["quality"] != "good"]
+    serials = [each.partition(".")[2] for each in quarantined]
     holders = [(await maker.custody.get(each)).custodian for each in boxes]
     return Ending(
         [
             Figure("boxes with the hospital", holders.count("hospital"), len(boxes)),
-            Figure("boxes in quarantine", " ".join(quarantined), WARM_BOX),
+            Figure("boxes in quarantine", " ".join(serials), f"box-{WARM_NUMBER}"),
             Figure("accepting before the alarm is seen", unwarned, "ALARM_UNSEEN", "refused"),
             Figure("one side lifts the quarantine", lifting, "PARTY_MISSING", "refused"),
             Figure("one side corrects a reading", cooling, "PARTY_MISSING", "refused"),

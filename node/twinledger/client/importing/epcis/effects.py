@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from twinledger.client import operations
+from twinledger.client.content.private_paths import overlap
 from twinledger.client.importing.comparison import Comparison, Write, identity
 from twinledger.client.importing.epcis.log import Entry
 from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
@@ -25,6 +26,7 @@ from twinledger.exchange.epcis.facts import (
 from twinledger.exchange.records import Loss, Position, RelationshipEntry
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.escapes import path_name, twin_name
 
 
 class _Change(NamedTuple):
@@ -43,6 +45,7 @@ class Effects:
         withdrawn: Likewise those of the events that the files declare wrong.
         begun: The relationships that the import stages.
         ended: Those that it removes.
+        private_paths: The names of the private properties that the events state. They stay.
     """
 
     def __init__(
@@ -52,6 +55,7 @@ class Effects:
         self.withdrawn = _by_twin(wrong, with_properties=True)
         self.begun: set[Link] = set()
         self.ended: set[Link] = set()
+        self.private_paths: dict[str, None] = {}
         self._with_properties = with_properties
         self._changes: list[_Change] = []
         self._present = Counter[str]()
@@ -154,7 +158,9 @@ class Effects:
         for path in dict.fromkeys(path for fact in own for path in values_of(fact)):
             value, last = latest.get(path, (None, None))
             previous = stored.get(path)
-            if identity(previous) == identity(value) or f"reported/{path}" in private:
+            if private and any(overlap(f"reported/{path}", each) for each in private):
+                self.private_paths[f"{path_name(path)} of {twin_name(thing.id)}"] = None
+            elif identity(previous) == identity(value):
                 self._present["properties"] += value is not None
             elif (
                 previous is None
@@ -166,6 +172,8 @@ class Effects:
     def plan(self, comparison: Comparison) -> None:
         """Adds the changes of existing twins to a comparison."""
         comparison.present += self._present
+        if self.private_paths:
+            comparison.losses["values of private properties"] += len(self.private_paths)
         for operation, kind, number, twin_id, position in self._changes:
             try:
                 cost = Cost.of(operation, comparison.limits)

@@ -8,8 +8,9 @@ from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.epcis.log import Entry
 from twinledger.client.importing.epcis.things import FOREIGN, Things
 from twinledger.client.importing.staging import Staging
+from twinledger.client.reading.best_effort import some
 from twinledger.exchange.epcis.sensors import Reading
-from twinledger.exchange.records import Fate, Item, Loss, Position, SampleRun, Tally
+from twinledger.exchange.records import Fate, Item, Loss, Note, Position, SampleRun, Tally
 from twinledger.inputs.fitting import Slot
 
 Sample: TypeAlias = tuple[int, Any]
@@ -71,6 +72,7 @@ class SampleStager:
         self, things: Things, readings: Readings, leaving: Mapping[tuple[str, str], list[Sample]]
     ) -> None:
         """Stages readings. Those that are `leaving` by a withdrawal conflict with none of them."""
+        units: dict[str, str] = {}
         for key, own in readings.items():
             thing, series = things[key[0]], key[1]
             is_denied = await things.is_denied(thing, f"telemetry/{series}")
@@ -82,9 +84,14 @@ class SampleStager:
             beside = [(it, positions[it[0]]) for it in leaving.get(key, ()) if it[0] in positions]
             self.count_present(-len(beside))
             self._stage(key, beside, is_from_ledger=True)
-            unit = next(iter(own)).unit if thing.model or not thing.twin else ""
+            unit = next(iter(own)).unit
+            if unit and not (thing.model or (things.new_model and not thing.twin)):
+                units[series], unit = unit, ""
             self._staging.add(Tally(Item.READINGS, Fate.READ, len(samples)))
             self._stage(key, samples, is_from_ledger=False, unit=unit)
+        if units:
+            stored = some([f"{series} in {unit}" for series, unit in units.items()])
+            self._staging.add(Note(f"twins without a model get {stored}"))
 
     def _stage(
         self,

@@ -80,6 +80,8 @@ class Shipments:
         self._acceptances: dict[int, Approval] = {}
         self._offers: dict[str, Offer] = {}
         self._arriving: dict[str, int] = {}
+        self._alarmed: set[str] = set()
+        self._open_count = 0
         self._lines: list[str] = []
         self._voided: dict[str, int] = {}
 
@@ -95,6 +97,8 @@ class Shipments:
                     known |= {it.number: it async for it in approvals.list(before=each.number)}
                     break
         for approval in known.values():
+            is_own = member_of(approval.asked.identity) == self._member
+            self._open_count += is_own and approval.status is ApprovalStatus.OPEN
             # An acceptance must not sign anything else.
             if all(each.HasField("hand_over") for each in approval.operations):
                 for move in (each.hand_over for each in approval.operations):
@@ -195,7 +199,8 @@ class Shipments:
         receiver, why = self._sides(event, "source", "destination")
         if why:
             raise _NoHandOverError(why)
-        offer, custody = Offer(twin_id, receiver, event.time_us), await _custody(client, twin_id)
+        offer = Offer(twin_id, receiver, event.time_us)
+        custody = None if _is_new(comparison, twin_id) else await _custody(client, twin_id)
         if self._voided.get(twin_id, -1) >= event.time_us:
             raise _NoHandOverError("a later event voids it")
         if self._was_offered(offer, custody):
@@ -205,7 +210,7 @@ class Shipments:
             self._check_holder(offer, custody)
         if twin_id in self._offers or self._open(twin_id):
             raise _NoHandOverError("an earlier offer of it is still open")
-        if len(self._offers) >= OPEN_MAX:
+        if self._open_count + len(self._offers) >= OPEN_MAX:
             raise _NoHandOverError(f"a member can have {OPEN_MAX} open offers; import again later")
         parts = packing.parts(twin_id)
         if packing.has_changed([twin_id, *parts], event.time_us):
@@ -268,7 +273,7 @@ class Shipments:
         self, client: Client, comparison: Comparison, event: Event, twin_id: str, position: Position
     ) -> None:
         giver, _ = self._sides(event, "destination", "source")
-        if twin_id in self._arriving:
+        if twin_id in self._arriving or twin_id in self._alarmed:
             return
         for approval, move in self._open(twin_id):
             if move.receiver == self._member and giver in ("", move.giver):
@@ -309,6 +314,7 @@ class Shipments:
         approvals = Approvals(*client)
         conditions = (await approvals.preview(number, timeout_seconds=self._seconds)).conditions
         if alarms := " ".join(it for each in conditions for it in alarm_sentences(each)):
+            self._alarmed.update(each.twin_id for each in moves)
             comparison.refuse(position, _UNSEEN, detail := alarms.removesuffix("."))
             step = f"Accept it with the command that {look} prints, and import again."
             self.unseen_alarm = LedgerError(Code.ALARM_UNSEEN, detail, next_step=step)
@@ -339,6 +345,11 @@ class Shipments:
             delivery.note_recorded("hand_overs", 1, [*filter(None, [answer.receipt])])
         for number, approval in self._acceptances.items():
             answer = await approvals.approve(number, approval.hash, seen=0, timeout_seconds=seconds)
+            if not answer.executed:
+                detail = (
+                    f"approval {number} is signed, but not executed: {answer.code or 'it waits'}"
+                )
+                raise LedgerError(Code.BAD_HAND_OVER, detail)
             delivery.note_recorded("hand_overs", 1, [*filter(None, [answer.receipt])])
 
     async def send_offers(self, client: Client, delivery: Delivery) -> None:

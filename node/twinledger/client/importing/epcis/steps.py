@@ -5,6 +5,7 @@ interrupted has never logged an error declaration whose effects still stand.
 """
 
 from collections.abc import Iterable, Sequence
+from itertools import chain
 from typing import Final
 
 from twinledger.client.importing.comparison import Comparison
@@ -148,7 +149,9 @@ class _Events:
             else:
                 wanted += [((event.time_us, each), position) for each in samples_of(event)]
         if wanted:
-            self._staging.add(Note(f"the events are kept whole in {series} of {log.twin_id}"))
+            audience = "their readers" if privacy.is_asked else "every member"
+            text = f"the events become samples of {log.twin_id}, which {audience} can read"
+            self._staging.add(Note(text))
             self._samples.add((log.twin_id, series), wanted, log.samples.get(series, ()))
             if not log.exists:
                 self._staging.add(TwinEntry(wanted[0][1], log.twin_id, LOG_LABEL))
@@ -166,8 +169,7 @@ class _Events:
             except BadEventError:  # no import has logged it
                 continue
         if count := sum(it.event.key in void and not it.event.is_declaration for it in entries):
-            text = f"{plural(count, 'event')} of the files are declared wrong, and have no effect"
-            self._staging.add(Note(text if count > 1 else "1 event is declared wrong: no effect"))
+            self._staging.add(Note(f"declared wrong, and without effect: {plural(count, 'event')}"))
 
     async def _stage_twins(self) -> None:
         things, effects = self._things, self._effects
@@ -176,8 +178,7 @@ class _Events:
         for twin_id, own in effects.stated.items():
             positions.setdefault(twin_id, next(iter(own.values())))
             positions |= {it.get("target"): at for it, at in own.items() if it.get("target")}
-        await things.read({*positions, *(it for e in self._wrong for it in _named(e))}, with_facts)
-        await things.read(with_facts, with_facts)
+        await things.read(with_facts.union(positions, *map(_named, self._wrong)), with_facts)
         ends = {end for source, _, target in effects.links(things) for end in (source, target)}
         await things.read(ends, ends)
         arriving = (each for each in self._live if self.shipments.comes_from_another(each.event))
@@ -215,7 +216,8 @@ class _Events:
         moving = [each.event for each in self._live if each.event.step in STEPS[:2]]
         if self._choices.parties:
             await packing.read(it for each in moving for it in things_of(each))
-        wrong = (it.event for it in self._wrong if it.event.identity not in self._log.events)
+        declarations = (each.event for each in self._wrong if each.event.is_declaration)
+        wrong = (each for each in declarations if each.identity not in self._log.events)
         await self.shipments.plan(self._client, comparison, self._live, wrong, packing)
         if not self._choices.privacy.is_asked:
             comparison.stop = comparison.stop or self._leak()
@@ -225,8 +227,9 @@ class _Events:
     def _leak(self) -> LedgerError | None:
         """Returns an error if a public log would show what the ledger keeps private."""
         step, private = f"{_NAME_READERS}. Nothing was recorded.", self._staging.private
-        if key := next((each for each in self._readings if each in private), None):
-            detail = f"{self._staging.series[key]} is private, and public events would show it"
+        series = (str(self._staging.series[each]) for each in self._readings if each in private)
+        if name := next(chain(series, self._effects.private_paths), None):
+            detail = f"{name} is private, and public events would show it"
             return LedgerError(Code.BAD_REQUEST, detail, next_step=step)
         twins = ((self._things[twin_id].twin, series) for twin_id, series in self._readings)
         is_beside_private = any(

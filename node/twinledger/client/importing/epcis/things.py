@@ -59,24 +59,27 @@ class Things(dict[str, Thing]):
         """`new_model` is that of the twins that the import creates."""
         super().__init__()
         self._client, self._member, self._seconds = client, member, seconds
-        self._new_model = new_model
+        self.new_model = new_model
         self._library = ModelLibrary(client.reads)
+        self._with_facts: set[str] = set()
         self._denied: dict[tuple[str, str], bool] = {}
 
     async def read(self, twin_ids: Collection[str], with_facts: Collection[str]) -> None:
-        """Adds those of some twins that it lacks."""
+        """Adds those of some twins that it lacks, and the facts of those in `with_facts`."""
         ids = {each for each in twin_ids if each not in self}
         twins = await existing_twins(self._client.reads, ids, ids, lambda _: None)
-        models = {self._new_model, *(each.model for each in twins.values())}
+        models = {self.new_model, *(each.model for each in twins.values())}
         await self._library.load(models, self._seconds)
         for twin_id in sorted(ids):
             twin = whole(twins.get(twin_id))
-            model = self._library.get(twin.model if twin else self._new_model)
+            model = self._library.get(twin.model if twin else self.new_model)
             thing = self[twin_id] = Thing(twin_id, twin, model)
             thing.obstacle = _RETIRED if twin and twin.retired else ""
             if thing.lacks(Slot.SERIES, SERIES):
                 thing.fact_obstacle = f"effects on twins whose model lacks the telemetry {SERIES}"
-        await for_each([it for it in twins if it in with_facts], self._read_facts)
+        unread = {it for it in with_facts if it in self} - self._with_facts
+        self._with_facts |= unread
+        await for_each(unread, self._read_facts)
 
     async def _read_facts(self, twin_id: str) -> None:
         thing = self[twin_id]
