@@ -1,6 +1,7 @@
 """Exports the FHIR resources that imports have stored, as far as this identity may read them."""
 
-from collections.abc import AsyncGenerator, Iterator
+import re
+from collections.abc import AsyncGenerator, Iterator, Mapping
 from contextlib import aclosing
 from typing import Any, Final
 
@@ -8,7 +9,9 @@ from twinledger.client.content.holders import Holders
 from twinledger.client.exporting.documents import DocumentExport
 from twinledger.client.exporting.snapshot import Snapshot
 from twinledger.client.exporting.spool import open_spool
-from twinledger.client.importing.fhir.dossiers import LABELS, Dossier
+from twinledger.client.importing.fhir.dossiers import DETAILS, LABELS, RESULTS, Dossier
+from twinledger.client.importing.fhir.logs import parts_of
+from twinledger.client.importing.fhir.register import KEY_LABEL, PREFIX
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.archive.manifest import Omission, Reason
 from twinledger.exchange.fhir.json_text import json_text
@@ -23,7 +26,7 @@ _BUNDLE: Final = '{"resourceType":"Bundle","type":"collection"'
 class FhirOmission(Reason):
     """The things that an export of FHIR may leave out."""
 
-    OTHER_TWINS = "twins that no import of FHIR made", "they have no FHIR resources"
+    OTHER_TWINS = "twins that no import of FHIR made", "only imported resources are exported"
     OTHERS_DETAILS = "Patients and Devices for other readers", "export as a reader"
     OTHERS_RESULTS = "twins' Observations for other readers", "this counts the twins"
     ERASED_RESOURCES = "twins' erased resources", "this counts the twins"
@@ -45,7 +48,7 @@ async def write_fhir(export: DocumentExport) -> None:
         raise LedgerError(Code.BAD_REQUEST, detail)
     output, is_bundle, count = export.output, export.suffix == ".json", 0
     holders, sources = Holders(export.session, export.reads), dict[str, str]()
-    output.has_private_samples = True
+    output.has_private_samples, used = True, set[str]()
     with output.path.open("w", encoding="utf-8", newline="\n") as file:
         file.write(_BUNDLE * is_bundle)
         async with aclosing(_twins(export)) as twins:
@@ -54,7 +57,7 @@ async def write_fhir(export: DocumentExport) -> None:
                 await dossier.read(export.session, holders, None)
                 _count(dossier, output)
                 _require_distinct(dossier, sources)
-                for url, text in _entries(dossier, has_urls=is_bundle):
+                for url, text in _entries(dossier, _full_urls(dossier, used) if is_bundle else {}):
                     start = (",\n" if count else ',"entry":[\n') + "{"
                     start += url and f'"fullUrl":{json_text(url)},'
                     file.write(f'{start}"resource":{text}}}' if is_bundle else f"{text}\n")
@@ -66,15 +69,22 @@ async def _twins(export: DocumentExport) -> AsyncGenerator[Twin, None]:
     output, total, done = export.output, 0, 0
     snapshot = Snapshot(export.reads, export.past, output.source.height)
     with open_spool(output.path.parent) as spool:
-        async for total in snapshot.list_twins(output.source.prefix or "fhir-", spool):
+        async for total in snapshot.list_twins(output.source.prefix or PREFIX, spool):
             export.progress("Listing twins", total, 0)
         async with aclosing(snapshot.twins(spool)) as twins:
             async for each in twins:
                 export.progress("Reading twins", done := done + 1, total)
-                if each and each.twin.model in LABELS.values():
+                if each and _is_imported(each.twin):
                     yield each.twin
-                elif each and not each.twin.model.startswith("FHIR-"):
+                elif each and each.twin.model != KEY_LABEL:
                     output.left_out[FhirOmission.OTHER_TWINS] += 1
+
+
+def _is_imported(twin: Twin) -> bool:
+    """Any member can make a twin with another's name in its id, but not provide files as that."""
+    member = twin.id.rsplit("-", 2)[0].removeprefix(PREFIX).partition(":")[0]
+    parts = (each for folder in (DETAILS, RESULTS) for each in parts_of(twin, folder))
+    return twin.model in LABELS.values() and all(each.provider == member for each in parts)
 
 
 def _count(dossier: Dossier, output: Output) -> None:
@@ -100,7 +110,17 @@ def _require_distinct(dossier: Dossier, sources: dict[str, str]) -> None:
                 raise LedgerError(Code.EXPORT_FAILED, detail, next_step=step)
 
 
-def _entries(dossier: Dossier, *, has_urls: bool) -> Iterator[tuple[str, str]]:
+def _full_urls(dossier: Dossier, used: set[str]) -> dict[str, str]:
+    """Returns the `fullUrl` of each resource's JSON, unless another bundle had the same one."""
+    urls = {}
+    for each in dossier.present():
+        if each.full_url not in used:
+            used.add(each.full_url)
+            urls[each.json] = each.full_url
+    return urls
+
+
+def _entries(dossier: Dossier, urls: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """Yields the `fullUrl` and the JSON of each resource, the Patient or Device first.
 
     A `urn:` means something only in its own bundle. Where it would lead nowhere, it is replaced.
@@ -108,13 +128,13 @@ def _entries(dossier: Dossier, *, has_urls: bool) -> Iterator[tuple[str, str]]:
     resources = [*dossier.present()]
     own = next((each for each in resources if each.kind != OBSERVATION), None)
     if own is None:
-        yield from ((each.full_url, each.json) for each in resources)
+        yield from ((urls.get(each.json, ""), each.json) for each in resources)
         return
-    content = own.content
-    if "id" not in content and "/" in own.name and not own.base and not identifiers_of(content):
-        content["id"] = own.name.partition("/")[2]
-    exported, link = Resource.of(content, own.full_url * has_urls), _link(content)
-    yield own.full_url, exported.json
+    content, url = own.content, urls.get(own.json, "")
+    if not url and "id" not in content and re.fullmatch(r"\w+/[^/]+", own.name):
+        content["id"] = own.name.partition("/")[2]  # it was in the fullUrl
+    exported, link = Resource.of(content, url), _link(content)
+    yield url, exported.json
     for each in (it for it in resources if it is not own):
         subject = each.subject
         if (
@@ -126,9 +146,9 @@ def _entries(dossier: Dossier, *, has_urls: bool) -> Iterator[tuple[str, str]]:
             observation = each.content
             observation["subject"].pop("reference", None)
             observation["subject"] |= link
-            yield each.full_url, json_text(observation)
+            yield urls.get(each.json, ""), json_text(observation)
         else:
-            yield each.full_url, each.json
+            yield urls.get(each.json, ""), each.json
 
 
 def _link(content: dict[str, Any]) -> dict[str, Any]:

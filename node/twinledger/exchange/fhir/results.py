@@ -21,7 +21,6 @@ STATUSES: Final = {
 }
 """The statuses of an Observation, each with its rank in the life of a result."""
 AMENDED: Final = STATUSES["amended"]
-VOID: Final = STATUSES["cancelled"]
 ABSENT: Final = "have a dataAbsentReason"
 
 _LOINC: Final = "http://loinc.org"
@@ -86,6 +85,11 @@ def results_of(content: dict[str, Any], json: str) -> tuple[Result, ...]:
     return tuple(results)
 
 
+def is_void(content: dict[str, Any]) -> bool:
+    """Returns whether an Observation is cancelled or entered in error."""
+    return STATUSES[content["status"]] > AMENDED
+
+
 def _valued(content: dict[str, Any]) -> Iterator[tuple[dict[str, Any], str]]:
     """Yields each part that has a value or says why not, with its `Measure.panel`."""
     panel = _concept(content["code"])[0]
@@ -98,7 +102,7 @@ def _valued(content: dict[str, Any]) -> Iterator[tuple[dict[str, Any], str]]:
 
 
 def _exclusion(content: dict[str, Any], json: str, time_us: int | None) -> str:
-    if STATUSES[content["status"]] == VOID:
+    if is_void(content):
         return "are cancelled or entered in error"
     if '"modifierExtension":' in json or "implicitRules" in content:
         return "have a modifierExtension or implicitRules"

@@ -11,6 +11,7 @@ from twinledger.client.importing.fhir.logs import parts_of
 from twinledger.client.importing.fhir.register import Register
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, Subject
+from twinledger.exchange.fhir.results import is_void
 from twinledger.exchange.fhir.versions import Relation, relation
 from twinledger.exchange.records import Fate, Item
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
@@ -50,33 +51,39 @@ class Located(NamedTuple):
 
 def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
     """Returns the Patients and Devices, and then the Observations, each in the files' order."""
-    twin_of, aliases = cache(register.twin_of), defaultdict[str, set[str]](set)
+    twin_of, aliases = cache(register.twin_of), defaultdict[object, set[str]](set)
     subjects = [each for each in entries if each.resource.kind != OBSERVATION]
-    for _, _, resource in subjects:
-        for alias in resource.aliases:
-            aliases[alias].add(twin_of(resource.name))
+    for position, _, resource in subjects:
+        for key in (*resource.aliases, (position, resource.full_url)):
+            aliases[key].add(twin_of(resource.name))
 
-    @cache
-    def twins_of(subject: Subject | None) -> tuple[str, ...]:
-        if subject is None:
-            return ()
+    def twins_of(entry: Entry) -> tuple[str, ...]:
+        """A urn of the same bundle counts first, then the import, and then earlier imports."""
+        name, others, *_ = entry.resource.subject or Subject()
         known = {
-            it for name in subject.aliases for it in aliases[name] or register.twins_with(name)
+            twin_id
+            for it in others
+            for twin_id in aliases.get((entry.position, it))
+            or aliases.get(it)
+            or register.twins_with(it)
         }
-        return tuple(sorted(known or ([twin_of(subject.name)] if subject.name else [])))
+        return tuple(sorted(known or ([twin_of(name)] if name else [])))
 
     located = [
-        Located(it, it.resource.name, twin_of(it.resource.name), "", twins_of(it.resource.subject))
+        Located(it, it.resource.name, twin_of(it.resource.name), "", twins_of(it))
         for it in subjects
     ]
     observations = (each for each in entries if each.resource.kind == OBSERVATION)
-    return located + [_located(it, twins_of(it.resource.subject), register) for it in observations]
+    return located + [_located(it, twins_of(it), register) for it in observations]
 
 
 def _located(entry: Entry, twin_ids: tuple[str, ...], register: Register) -> Located:
     name = entry.resource.name
+    subject = entry.resource.subject
+    if subject is None and is_void(entry.resource.content):  # it may have lost its subject
+        twin_ids = register.twins_with(name)
     if len(twin_ids) != 1:
-        fault = _AMBIGUOUS if twin_ids else _UNKNOWN if entry.resource.subject else _NO_SUBJECT
+        fault = _NO_SUBJECT if subject is None else _AMBIGUOUS if twin_ids else _UNKNOWN
         return Located(entry, name, "", fault)
     if "#" in name:  # without an id, equal results of two patients are two results
         name += f"#{twin_ids[0]}"

@@ -23,6 +23,7 @@ from twinledger.twins.content.records import Content
 
 PREFIX: Final = "fhir-"
 KEY: Final = "key"
+KEY_LABEL: Final = "FHIR-Key"
 _HEX: Final = re.compile(r"[0-9a-f]{64}")
 _NAMES_PER_LINE: Final = 10_000
 

@@ -8,6 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, partial
+from itertools import chain
 from typing import Any, Final
 
 from twinledger.client.connection.warning import redirected
@@ -15,11 +16,13 @@ from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.fhir.dossiers import Dossier
 from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.findings import cause_of
+from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.private import PrivatePlan, unseen_periods
 from twinledger.client.importing.staging import StagedSeries
 from twinledger.client.importing.standard import Client
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.reading.series.corrected_hours import sample_identity
+from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.series_reads import SeriesReader
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.results import ABSENT, Result
@@ -32,6 +35,8 @@ REASON: Final = "a newer version of the FHIR Observation"
 """Part of the stored format: it tells an import's corrections from those of people."""
 SERIES_MAX: Final = 480
 """For one twin. Each has a legend, and a device may give a twin 512 private values and files."""
+_ALL: Final = Position("all files")
+"""With a file for each patient, a line for each file would bury the counts."""
 _UNSEEN: Final = "the series may have samples of this time that you cannot read now"
 
 
@@ -65,7 +70,7 @@ def touched_series(
     name_of, series = cache(partial(register.series_of, dossier.twin_id)), dict[str, Series]()
     taken = {each.name for each in dossier.twin.private_series} if dossier.twin else set()
     for name, entry in filed.items():
-        versions = dossier.versions.get(name, ())
+        versions = dossier.versions.get(name, [])
         for version in versions:
             is_present = version is versions[-1]
             for result in version.resource.results if version.resource else ():
@@ -75,7 +80,7 @@ def touched_series(
                     own = series.setdefault(path, Series(dossier.twin_id, path, _legend(result)))
                     (own.stated if is_present else own.former).append((result, entry.position))
                 elif is_present:
-                    _count_excluded(comparison, result, entry.position)
+                    _count_excluded(comparison, result)
     for result in (it for resource in dossier.present() for it in resource.results):
         if result.measure and (known := series.get(name_of(result.measure))):
             known.wanted[_key(result)] += 1
@@ -91,12 +96,12 @@ def _key(result: Result) -> bytes:
     return sample_identity(result.time_us, result.value)
 
 
-def _count_excluded(comparison: Comparison, result: Result, position: Position) -> None:
+def _count_excluded(comparison: Comparison, result: Result) -> None:
     exclusion = result.exclusion or f"are beyond a twin's {SERIES_MAX} series"
     fate = Fate.GAPS if exclusion == ABSENT else Fate.LEFT_OUT
     what = f"results that {exclusion}: stored, but in no series"
     comparison.accounts.add(Item.READINGS, Fate.READ)
-    comparison.accounts.add(Item.READINGS, fate, 1, what * (fate is Fate.LEFT_OUT), position)
+    comparison.accounts.add(Item.READINGS, fate, 1, what * (fate is Fate.LEFT_OUT), _ALL)
 
 
 class SeriesComparison:
@@ -105,8 +110,21 @@ class SeriesComparison:
     def __init__(self, client: Client, comparison: Comparison, seconds: float | None) -> None:
         self._client, self._comparison, self._seconds = client, comparison, seconds
 
-    def add(self, series: Series) -> None:
-        """Plans one series, after `read` if the ledger has it."""
+    async def compare(self, series: Mapping[str, Sequence[Series]], privacy: Privacy) -> None:
+        """Plans the series of each twin."""
+
+        async def read(twin_id: str) -> None:
+            twin = whole(self._comparison.existing.get(twin_id))
+            bound = {each.name for each in twin.private_series} if twin else set()
+            for each in (it for it in series[twin_id] if it.name in bound):
+                await self._read(each)
+
+        await for_each(series, read)
+        for each in chain.from_iterable(series.values()):
+            self._add(each)
+        await self._conclude(privacy)
+
+    def _add(self, series: Series) -> None:
         comparison, held, unseen = self._comparison, series.held, series.unseen
         spare = defaultdict[int, list[tuple[Any, Position]]](list)
         for result, position in series.former:
@@ -134,7 +152,7 @@ class SeriesComparison:
             changes += ((SampleChange(time_us, old, None, withdrawn=True), at) for old, at in olds)
         self._stage(series, new, changes)
 
-    async def read(self, series: Series) -> None:
+    async def _read(self, series: Series) -> None:
         """Fills in what the ledger has."""
         times_us = [each.time_us for each, _ in (*series.stated, *series.former)]
         span = range(min(times_us), max(times_us) + 1)
@@ -177,7 +195,7 @@ class SeriesComparison:
                 comparison.present["samples"] += 1
         comparison.accounts.add(Item.READINGS, Fate.READ, len(new) + len(changes))
 
-    async def conclude(self, privacy: Privacy) -> None:
+    async def _conclude(self, privacy: Privacy) -> None:
         """Gives the series their readers, and makes their new samples a part of the plan."""
         comparison, staging = self._comparison, self._comparison.staging
         comparison.corrections.reason = REASON

@@ -3,7 +3,6 @@
 import asyncio
 import re
 import secrets
-from collections.abc import Mapping
 from functools import cached_property
 from typing import Any, Final
 
@@ -23,10 +22,11 @@ from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client, Standard
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.sending.packing import Cost
+from twinledger.consortium.identities import identity_key
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, summary
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import member_of
+from twinledger.ledger.names import IdentityName, member_of
 from twinledger.twins.content.rights import holders_of
 
 _SOURCE: Final = re.compile(r"[a-z][a-z0-9]{0,19}")
@@ -77,15 +77,19 @@ class FhirImport(Standard):
             self._plan(comparison, update, next(iter(filed.values())))
             await asyncio.sleep(0)
         self._plan_register(comparison, readers)
-        await self._compare_series(client, comparison, dossiers, series)
+        samples = SeriesComparison(client, comparison, self.timeout_seconds)
+        await samples.compare(series, self.choices.privacy._replace(readers=readers))
 
     async def _readers(self, client: Client, opener: Opener) -> tuple[str, ...]:
-        """Returns the readers of all that the import stores. A mistyped member stops it here."""
+        """Returns the readers of all that the import stores. A mistyped one stops it here."""
         named = await Stager(client.writer, opener).readers(self.choices.readers or ())
         state = await client.reads.consortium(self.timeout_seconds, allow_uncertified=False)
         if unknown := sorted(it for it in holders_of(named) if not state.consortium.member(it)):
             step = "Name other readers with --for. Nothing was recorded."
             raise LedgerError(Code.MEMBER_NOT_FOUND, unknown[0], next_step=step)
+        for name in (it.partition(":")[2] for it in named if it.startswith("identity:")):
+            if await client.reads.state_record(identity_key(IdentityName(name))) is None:
+                raise LedgerError(Code.BAD_READERS, f"there is no identity {name}")
         return named or (f"member:{self._register.member}",)
 
     async def _dossiers(self, client: Client, opener: Opener) -> dict[str, Dossier]:
@@ -137,27 +141,6 @@ class FhirImport(Standard):
             comparison.new.update(twins=int(register.twin is None), private_values=1)
             text = f"the new secret key for the twins' ids stays in {register.twin_id}"
             comparison.notes.append(f"{text}, for {register.member} alone")
-
-    async def _compare_series(
-        self,
-        client: Client,
-        comparison: Comparison,
-        dossiers: Mapping[str, Dossier],
-        series: Mapping[str, list[Series]],
-    ) -> None:
-        samples = SeriesComparison(client, comparison, self.timeout_seconds)
-
-        async def compare(twin_id: str) -> None:
-            twin = dossiers[twin_id].twin
-            bound = {each.name for each in twin.private_series} if twin else set()
-            for each in series[twin_id]:
-                if each.name in bound:
-                    await samples.read(each)
-
-        await for_each(series, compare)
-        for each in (it for of_twin in series.values() for it in of_twin):
-            samples.add(each)
-        await samples.conclude(self.choices.privacy)
 
     async def send_first(self, client: Client, delivery: Delivery) -> None:
         """Stores the key and the index, and then the twins with their files and values."""

@@ -12,7 +12,7 @@ from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager, Terms, value_sources
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.fhir.logs import Log
-from twinledger.client.importing.fhir.register import KEY, Register
+from twinledger.client.importing.fhir.register import KEY, KEY_LABEL, Register
 from twinledger.client.importing.standard import Client
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.twins import Twin
@@ -22,7 +22,6 @@ from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 
-_KEY_LABEL: Final = "FHIR-Key"
 _LEFT_OUT: Final = "READER_LEFT_OUT"
 _GRANT: Final = (
     "a reader who is no admin or auditor also needs the right to read these twins. For all"
@@ -53,7 +52,7 @@ async def send_register(
     if member_of(client.writer.sender.signer().identity) != register.member:
         raise LedgerError(Code.BAD_REQUEST, "the plan has the pseudonyms of another member")
     if register.twin is None:
-        creation = operations.create_twin(register.twin_id, model=_KEY_LABEL)
+        creation = operations.create_twin(register.twin_id, model=KEY_LABEL)
         delivery.note_recorded("twins", 1, [await client.writer.commit(creation, seconds)])
     values = {KEY: register.key} if register.is_new else {}
     update = Update(register.twin_id, register.twin, values, [register.log], register.readers)
