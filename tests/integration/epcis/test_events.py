@@ -116,6 +116,8 @@ def test_private_events_publish_no_state_and_no_later_file_publishes_their_serie
         with pytest.raises(LedgerError, match="--for") as raised:
             plan(measuring(8, box, {7: 6.0}), **options).check()
         assert raised.value.code is Code.BAD_REQUEST
+    with pytest.raises(LedgerError, match="is private"):
+        plan(declared(secret)).check()
     load(declared(secret), readers=["member:polar"])
     assert temperatures(site, box_id) == []
 

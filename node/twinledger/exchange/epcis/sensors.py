@@ -15,6 +15,8 @@ from twinledger.exchange.epcis.events import (
     typed,
 )
 from twinledger.inputs.units import conversion
+from twinledger.ledger.escapes import short_segment_name
+from twinledger.ledger.names import SEGMENT_LENGTH_MAX
 
 _UNITS: Final[Mapping[str, Mapping[str, str]]] = {
     "temperature": {"CEL": "degreeCelsius", "FAH": "degreeFahrenheit", "KEL": "kelvin"},
@@ -68,12 +70,19 @@ def sensed(event: Event) -> Sensed:
             for reading in _readings(report, event.time_us):
                 by_series[reading.series][typed(report, "deviceID", str)].append(reading)
     readings = [
-        each._replace(series=f"{series}_{_short(device)}") if len(by_device) > 1 else each
+        each._replace(
+            series=_fitted(f"{series}_{_short(device)}" if len(by_device) > 1 else series)
+        )
         for series, by_device in by_series.items()
         for device, own in by_device.items()
         for each in own
     ]
     return Sensed(_subjects(event) if readings else [], readings, other_count)
+
+
+def _fitted(series: str) -> str:
+    """Returns a name that the import need not shorten, so that a withdrawal finds the series."""
+    return short_segment_name(series) if len(series) > SEGMENT_LENGTH_MAX else series
 
 
 def _subjects(event: Event) -> list[str]:

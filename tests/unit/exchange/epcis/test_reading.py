@@ -84,6 +84,12 @@ def test_no_series_mixes_units_or_devices():
     }
 
 
+def test_a_series_of_many_qualifiers_fits_a_path():
+    report = dict.fromkeys(("type", "component", "microorganism"), "x" * 32) | {"value": 1}
+    body = event(6, epcList=[BOX], sensorElementList=[{"sensorReport": [report]}])
+    assert len(sensed(read_event(body)).readings[0].series) <= 64
+
+
 def test_a_lot_stays_in_a_container_until_all_of_it_is_taken_out():
     def moving(hour, action, quantity):
         lots = [{"epcClass": LOT, "quantity": quantity}]

@@ -34,7 +34,7 @@ class Log:
         exists: Whether the ledger has its twin.
         samples: The times and values of each of its series.
         events: Its events and declarations, by `Event.identity`.
-        private: The identities of those in private series.
+        private: The keys of those in private series. A declaration repeats its whole event.
     """
 
     def __init__(self, member: str) -> None:
@@ -42,7 +42,7 @@ class Log:
         self.exists: bool = False
         self.samples: dict[str, list[tuple[int, Any]]] = {}
         self.events: dict[tuple[str, bool], Event] = {}
-        self.private: set[tuple[str, bool]] = set()
+        self.private: set[tuple[int, str]] = set()
 
     async def read(self, client: Client, times_us: Sequence[int]) -> None:
         """Reads the series that this identity may read, around some sorted times.
@@ -65,7 +65,7 @@ class Log:
             for event in filter(None, events_in(value for _, value in own)):
                 self.events[event.identity] = event
                 if series in private or series != PUBLIC_SERIES:
-                    self.private.add(event.identity)
+                    self.private.add(event.key)
 
 
 async def read_samples(

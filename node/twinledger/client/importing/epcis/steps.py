@@ -5,7 +5,6 @@ interrupted has never logged an error declaration whose effects still stand.
 """
 
 from collections.abc import Iterable, Sequence
-from itertools import chain
 from typing import Final
 
 from twinledger.client.importing.comparison import Comparison
@@ -34,6 +33,7 @@ from twinledger.exchange.epcis.sensors import sensed
 from twinledger.exchange.records import Fate, Item, Loss, Note, Refusal, Tally, TwinEntry
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.names import member_of
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
@@ -142,7 +142,7 @@ class _Events:
             series = PRIVATE_PREFIX + digest_of(terms)[:8]
         for position, event, _ in entries:
             is_logged = event.identity in log.events
-            self._was_private |= event.identity in log.private
+            self._was_private |= event.key in log.private
             self._staging.add(Tally(Item.ENTRIES, Fate.PRESENT if is_logged else Fate.NEW))
             if is_logged:
                 self._samples.count_present(len(samples_of(event)))
@@ -226,16 +226,18 @@ class _Events:
 
     def _leak(self) -> LedgerError | None:
         """Returns an error if a public log would show what the ledger keeps private."""
-        step, private = f"{_NAME_READERS}. Nothing was recorded.", self._staging.private
-        series = (str(self._staging.series[each]) for each in self._readings if each in private)
-        if name := next(chain(series, self._effects.private_paths), None):
-            detail = f"{name} is private, and public events would show it"
-            return LedgerError(Code.BAD_REQUEST, detail, next_step=step)
-        twins = ((self._things[twin_id].twin, series) for twin_id, series in self._readings)
-        is_beside_private = any(
-            twin and twin.private_series and all(it.name != series for it in twin.series)
-            for twin, series in twins
-        )
+        private, names = self._staging.private, [*self._effects.private_paths]
+        is_beside_private = False
+        for key in {**self._readings, **readings_of(self._wrong)[0]}:
+            twin, series = self._things[key[0]].twin, key[1]
+            own = [each.name for each in twin.private_series] if twin else []
+            if key in private or series in own:
+                names.append(f"{series} of {twin_name(key[0])}")
+            elif twin and own:
+                is_beside_private |= all(each.name != series for each in twin.series)
+        if names:
+            detail = f"{names[0]} is private, and public events would show it"
+            return LedgerError(Code.BAD_REQUEST, detail, next_step=f"{_NAME_READERS}.")
         if self._choices.public or not (self._was_private or private or is_beside_private):
             return None
         detail = "these events were private" if self._was_private else "a twin has private series"
