@@ -44,6 +44,7 @@ GUIDES = [
         "connectors/mqtt.md",
         "contracts.md",
         "custody.md",
+        "epcis.md",
         "evidence.md",
         "export.md",
         "graphs.md",
