@@ -80,7 +80,7 @@ def read_model(folder, content):
     def of(kind):
         return [each for each in records if isinstance(each, kind)]
 
-    names = {each.id: each.reported["name"] for each in of(TwinEntry)}
+    names = {each.id: each.reported.get("name") for each in of(TwinEntry)}
     return Model(
         records,
         {names[it.id]: {path_name(k): v for k, v in it.reported.items()} for it in of(TwinEntry)},

@@ -99,13 +99,11 @@ async def share_model(project: Project) -> dict[str, str]:
     for firm, name in house.FILES.items():
         (stage.folder / name).write_bytes(house.published(firm))
         ledger = await project.client(firm)
-        plan = await ledger.imports.plan(stage.folder / name)
+        plan = await ledger.imports.plan(stage.folder / name, attach_for=READERS)
         await ledger.imports.run(plan)
         (revision,) = plan.revisions
-        own = [revision.design, *(each.id for each in revision.added)]
+        own = [each.id for each in revision.added]
         await ledger.submit(*(operations.put_rule(each, everyone_reads) for each in own))
-        # Only now, since the import warns of readers who lack the right to read the twin.
-        await ledger.imports.run(await ledger.imports.plan(stage.folder / name, attach_for=READERS))
         shared = f" Another firm brought {revision.shared} more first." if revision.shared else ""
         stage.say(f"The firm {firm} imports {name}: {len(revision.added)} elements.{shared}")
         designs[firm] = revision.design

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from twinledger.exchange.buildings import terms
 from twinledger.exchange.buildings.child import MIB, Reader, read_in_child
-from twinledger.exchange.formats import TURTLE
+from twinledger.exchange.formats import RDF_ADVICE, TURTLE
 from twinledger.exchange.graphs.properties import Properties, is_label, loss_records
 from twinledger.exchange.records import (
     Design,
@@ -43,7 +43,6 @@ _DEFINING: Final = re.compile(r"http://www\.w3\.org/(2000/01/rdf-schema#sub|ns/s
 _RESERVED: Final = frozenset({"class", "iri", "design", "removed"})
 _PLACEHOLDER: Final = re.compile(r"example|^(urn:|https?://)(ex|bldg|building|my_?building)\W*$")
 _NESTING_MAX: Final = 3
-_ADVICE: Final = TURTLE.advice.rpartition("or else ")[2]
 
 
 def read_brick(path: Path, name: str) -> Iterator[Record]:
@@ -67,6 +66,7 @@ def _parsed(content: bytes, name: str) -> Any:
     rdflib.NORMALIZE_LITERALS = False  # a time or a code keeps its spelling
     try:
         text = content.decode(json.detect_encoding(content))
+        text = text if "\n" in text else text.replace("\r", "\n")  # rdflib takes no lone CR
         return rdflib.Graph().parse(data=text, format="turtle", publicID=terms.RELATIVE)
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
@@ -115,7 +115,7 @@ class _Graph:
 
     def _check(self, entities: set[str], *, is_brick: bool) -> None:
         if not is_brick:
-            problem = f"is {TURTLE.what} without a term of Brick; {_ADVICE}"
+            problem = f"is {TURTLE.what} without a term of Brick; {RDF_ADVICE}"
         elif not entities:
             problem = "has Brick's terms, but no entity with an IRI; import a building's model"
         elif relative := min((it for it in entities if it.startswith(terms.RELATIVE)), default=""):
@@ -181,7 +181,9 @@ class _Graph:
             elif predicate == _TYPE and type(node) is str:
                 by_key.setdefault("class", {})[repr(terms.term(node))] = terms.term(node)
             elif (value := self._value(node, depth)) is not None:
-                by_key.setdefault(f"{key}_" if key in _RESERVED else key, {})[repr(value)] = value
+                values = by_key.setdefault(f"{key}_" if key in _RESERVED else key, {})
+                self._losses["values that repeat another"] += repr(value) in values
+                values[repr(value)] = value
         lists = {key: [it[text] for text in sorted(it)] for key, it in sorted(by_key.items())}
         return {key: each[0] if len(each) == 1 else each for key, each in lists.items()}
 

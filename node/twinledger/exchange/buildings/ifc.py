@@ -178,10 +178,11 @@ class _Model:
                     )
 
     def _define(self, objects: Any, definitions: Any) -> None:
-        for definition in _several(definitions):
-            for each in _several(objects):
-                self._definitions.setdefault(each.id(), []).append(definition)
-                self._uses[definition.id()] += 1
+        if objects := _several(objects):
+            for each in objects:
+                self._definitions.setdefault(each.id(), []).extend(_several(definitions))
+            for number in (each.id() for each in _several(definitions)):
+                self._uses[number] = self._uses.get(number, 0) + len(objects)
 
     def _twins(self, global_id: str, instances: list[Any]) -> Iterator[Record]:
         """Yields the twin of the objects that have one GlobalId, unless they differ."""
@@ -291,10 +292,12 @@ class _Model:
             yield Tally(Item.RELATIONSHIPS, Fate.READ, repeated)
             yield Tally(Item.RELATIONSHIPS, Fate.MERGED, repeated)
         known = [*_VALUE_RELATIONSHIPS, *(each[0] for each in _RELATIONSHIPS)]
-        read = {each.id() for kind in known for each in self._model.by_type(kind)}
-        for each in self._model.by_type("IfcRelationship"):
-            if each.id() not in read:
-                self._losses[f"relationships of the class {each.is_a()}"] += 1
+        for kind in (each for each in self._model.types() if each.startswith("IfcRel")):
+            if kind not in known and (others := self._model.by_type(kind, include_subtypes=False)):
+                is_left_out = others[0].is_a("IfcRelationship") and not any(
+                    map(others[0].is_a, known)
+                )
+                self._losses[f"relationships of the class {kind}"] += len(others) * is_left_out
 
     def _triples(self, sources: Any, name: str, targets: Any) -> Iterator[tuple[str, str, str]]:
         source: Any

@@ -4,7 +4,7 @@ Attributes are read by their index where there are millions, because a name cost
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
@@ -35,7 +35,6 @@ _MATERIAL_PARTS: Final = {
     "IfcMaterialConstituentSet": "MaterialConstituents",
     "IfcMaterialList": "Materials",
 }
-_EMPTY: Final = "properties without a value"
 
 
 class PropertySets:
@@ -70,24 +69,36 @@ class PropertySets:
         kind, name = definition.is_a(), definition.get_argument(2)
         if kind in ("IfcPropertySet", "IfcElementQuantity"):
             members = definition.get_argument(4 if kind == "IfcPropertySet" else 5) or ()
-            top = segment_of(name)
-            return [(("sets", top, key), it) for key, it in self._properties(members, 0)]
+            return self._properties(("sets", segment_of(name)), members, 0)
         top = segment_of(name or kind)  # its properties are attributes, as of a door's lining
         return [(("sets", top, *key), it) for key, it in self.attributes(definition).items()]
 
-    def _properties(self, members: Iterable[Any], depth: int) -> Iterator[tuple[str, Leaves]]:
+    def _properties(
+        self, above: Keys, members: Iterable[Any], depth: int
+    ) -> list[tuple[Keys, Leaves]]:
+        properties = []
+        leaves: Leaves | None
         for member in members:
-            if member.get_argument(1):
+            kind, at = member.is_a(), member.get_argument
+            if kind == "IfcPropertySingleValue":
+                leaves = self._measure((), at(2), at(3))
+            elif kind.startswith("IfcQuantity") and type(value := at(3)) in _PLAIN:
+                leaves = [(self._units.segment(kind, at(2)), value)]
+            elif (leaves := self._leaves(member, depth)) is None:
+                continue
+            if at(1):
                 self._losses["descriptions of properties"] += 1
-            if leaves := self._leaves(member, depth):
-                yield segment_of(member.get_argument(0)), leaves
+            if leaves:
+                properties.append(((*above, segment_of(at(0))), leaves))
+            else:
+                self._losses["properties without a value"] += 1
+        return properties
 
-    def _leaves(self, member: Any, depth: int) -> Leaves:
+    def _leaves(self, member: Any, depth: int) -> Leaves | None:
+        """Returns the values of one of the rarer kinds of property; None if it is left out."""
         kind, at = member.is_a(), member.get_argument
-        if kind == "IfcPropertySingleValue":
-            leaves = self._measure((), at(2), at(3))
-        elif kind.startswith("IfcQuantity"):
-            leaves = [] if at(3) is None else [(self._units.segment(kind, at(2)), _plain(at(3)))]
+        if kind.startswith("IfcQuantity") and at(3) is None:
+            leaves = []
         elif kind == "IfcPropertyEnumeratedValue":
             leaves = self._list((), at(2), at(3) and at(3).Unit)
         elif kind == "IfcPropertyListValue":
@@ -100,17 +111,15 @@ class PropertySets:
                 ("defined",), at(3), at(6)
             )
         elif "Complex" in kind and depth < _NESTING_MAX:
-            parts = self._properties(at(3 if kind == "IfcComplexProperty" else 2) or (), depth + 1)
-            inner = distinct([((key,), it) for key, it in parts])
-            return [(keys + end, value) for keys, it in inner.items() for end, value in it]
+            parts = at(3 if kind == "IfcComplexProperty" else 2) or ()
+            inner = distinct(self._properties((), parts, depth + 1))
+            leaves = [(keys + end, value) for keys, it in inner.items() for end, value in it]
         elif "Complex" not in kind and kind != "IfcPropertyReferenceValue":
             raise TypeError
         else:
             deep = " that are nested three deep" if "Complex" in kind else ""
             self._losses[f"properties of the class {kind}{deep}"] += 1
-            return []
-        if not leaves:
-            self._losses[_EMPTY] += 1
+            return None
         return leaves
 
     def _measure(self, keys: Keys, measure: Any, unit: Any) -> Leaves:

@@ -50,6 +50,8 @@ def open_model(content: bytes, name: str) -> tuple[Any, list[Refusal]]:
     """
     from ifcopenshell import ifcopenshell_wrapper as library  # noqa: PLC0415 - only in the child
 
+    # The library's own hook is for changing a model, and runs for each statement that is read.
+    library.entity_instance.__setattr__ = object.__setattr__  # type: ignore[assignment, method-assign]
     text = _in_ascii(content, name)
     statements = _count_statements(text, name)
     log: Any = library.logger.root()

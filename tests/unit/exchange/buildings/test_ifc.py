@@ -3,7 +3,16 @@
 import pytest
 
 from tests.support.exchange.step_files import Step, below, guid, read_model
-from twinledger.exchange.records import Design, Fate, Item, RefusedTwin, Tally, TwinEntry
+from twinledger.demos.stage import read_data
+from twinledger.exchange.records import (
+    Design,
+    Fate,
+    Item,
+    RefusedTwin,
+    RelationshipEntry,
+    Tally,
+    TwinEntry,
+)
 from twinledger.ledger.errors import LedgerError
 
 MILLIMETRE = "SIUNIT", "*,.LENGTHUNIT.,.MILLI.,.METRE."
@@ -298,3 +307,11 @@ def test_a_damaged_file_is_refused_by_its_cause(tmp_path, damage, cause):
     step.property_set("Set", step.single("Width", "IFCREAL(2.)"), of=wall)
     with pytest.raises(LedgerError, match=f"FILE_UNREADABLE.*{cause}"):
         read_model(tmp_path, damage(step.text()))
+
+
+def test_the_published_house_has_what_a_count_without_the_library_finds(tmp_path):
+    records = read_model(tmp_path, read_data("building", "Building-Architecture.ifc.gz")).records
+    twins = [each for each in records if type(each) is TwinEntry]
+    values = [it for each in twins for it in each.reported if it.startswith("ifc/sets/")]
+    links = [each for each in records if type(each) is RelationshipEntry]
+    assert (len(twins), len(links), len(values)) == (40, 40, 68)
