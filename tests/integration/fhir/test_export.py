@@ -21,6 +21,7 @@ from tests.support.exchange.fhir import (
     write_ndjson,
 )
 from tests.support.exchange.fhir_clinic import Clinic
+from tests.support.lengths import only_full
 from twinledger.client import LedgerError, Permission
 
 REAL = Path(__file__).resolve().parents[4] / "shared" / "data" / "real" / "fhir"
@@ -46,7 +47,7 @@ def insurers(site, clinic):
     return Clinic(site.client("insurer"), clinic.folder, clinic.source, "insurer")
 
 
-@pytest.mark.parametrize("name", ["out.json", "out.ndjson"])
+@pytest.mark.parametrize("name", ["out.json", *only_full(["out.ndjson"])])
 def test_another_members_export_comes_back_equal(site, clinic, name):
     file, insurer = write_ndjson(clinic.folder / "all.ndjson", *RESOURCES), insurers(site, clinic)
     clinic.load(file, readers=["member:insurer"])

@@ -7,6 +7,7 @@ import pytest
 from tests.support.cli.commands import invoke
 from tests.support.exchange.fhir import NINE, code, identifier, observation, patient, write_ndjson
 from tests.support.exchange.fhir_clinic import Clinic
+from tests.support.lengths import only_full
 from twinledger import testing
 from twinledger.client import Code, LedgerError, Permission
 
@@ -83,7 +84,7 @@ def test_the_command_records_nothing_without_usable_readers(site, tmp_path, opti
     assert site.client().linearize() == height
 
 
-@pytest.mark.parametrize("name", ["", "results", "details"])
+@pytest.mark.parametrize("name", ["", *only_full(["results", "details"])])
 def test_an_import_brings_no_erased_patient_back(clinic, name):
     clinic.load(patient(), observation())
     clinic.ledger.content.erase(clinic.twins()["p1"].id, name, everything=not name)

@@ -15,6 +15,7 @@ from tests.support.exchange.fhir import (
     patient,
     quantity,
 )
+from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.fhir import logs, series
@@ -91,7 +92,7 @@ def test_a_result_in_error_stops_counting_although_it_has_lost_its_subject(clini
     assert clinic.samples() == []
 
 
-@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("order", [1, *only_full([-1])])
 def test_of_the_versions_in_one_file_only_the_newest_is_a_sample(clinic, order):
     versions = [observation(of="Patient/p2"), observation(value=62, status="corrected")]
     plan = clinic.load(*versions[::order])
@@ -100,7 +101,7 @@ def test_of_the_versions_in_one_file_only_the_newest_is_a_sample(clinic, order):
 
 def test_a_different_result_of_unknown_age_is_a_conflict(clinic):
     clinic.load(observation())
-    with pytest.raises(LedgerError, match="which is newer") as error:
+    with pytest.raises(LedgerError, match=r"which is newer.*keeps the stored resources") as error:
         clinic.plan(observation(value=62)).check()
     assert error.value.code is Code.IMPORT_CONFLICT
     clinic.load(observation(value=62), on_conflict="write")
@@ -199,6 +200,7 @@ def test_the_same_file_completes_an_import_that_stopped_before_its_samples(clini
         patch.setattr(Delivery, "send_samples", fail)
         with pytest.raises(LedgerError, match="IMPORT_INCOMPLETE"):
             clinic.load(*resources)
+    assert "other readers" in causes(clinic.plan(*resources, readers=["member:insurer"]))
     assert str(clinic.load(*resources).new) == "1 sample, 1 correction"
     assert clinic.samples() == [(8, 62), (9, 61)]
 

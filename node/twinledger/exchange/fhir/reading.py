@@ -77,6 +77,8 @@ def _kind(entry: Any) -> str:
     kind = entry["resource"].get("resourceType") if isinstance(entry["resource"], dict) else None
     if not (isinstance(kind, str) and _TYPE.fullmatch(kind)):
         raise ValueError("it is no FHIR resource: it lacks a valid resourceType")
+    if kind != kind.title() and kind.title() in (*KINDS, "Bundle"):
+        raise ValueError(f"its resourceType must be spelled {kind.title()}")
     return kind
 
 

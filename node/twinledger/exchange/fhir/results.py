@@ -128,8 +128,10 @@ def _own_exclusion(result: dict[str, Any], value: float | None, measure: Measure
 
 
 def _number(result: dict[str, Any]) -> float | None:
-    value = part(result, "valueQuantity").get("value", result.get("valueInteger"))
-    if value is None or type(value) is int:
+    quantity = part(result, "valueQuantity")
+    if "value" not in quantity and "valueInteger" not in result:
+        return None
+    if type(value := quantity.get("value", result.get("valueInteger"))) is int:
         return value
     if not isinstance(value, float):
         raise wrong_type("value")
@@ -146,7 +148,7 @@ def _time(content: dict[str, Any]) -> tuple[int | None, str]:
     if not time or _MONTH_OR_YEAR.fullmatch(time):
         return None, ""
     if (time_us := microseconds(time)) is None:
-        raise ValueError("the effective time is not valid; a time of day needs seconds and a zone")
+        raise ValueError("the effective time is not valid; write it as 2026-03-01T08:00:00+01:00")
     return time_us, "day" if DAY.fullmatch(time) else ""
 
 

@@ -96,6 +96,7 @@ class Filing:
     Attributes:
         filed: By twin and name, the entry of each resource that the import has or takes away there.
         patients: The twin of each Device's patient.
+        obstacle: Returns why a folder of a twin takes nothing from this import, if so.
     """
 
     def __init__(
@@ -108,7 +109,7 @@ class Filing:
         self._comparison, self._register, self._dossiers = comparison, register, dossiers
         self._readers = readers
         self._doubtful: set[str] = set()
-        self._obstacle = cache(self._obstacle_of)
+        self.obstacle = cache(self._obstacle_of)
         self._erased_series = cache(self._erased_series_of)
         self.filed = defaultdict[str, dict[str, Entry]](dict)
         self.patients: dict[str, str] = {}
@@ -213,7 +214,7 @@ class Filing:
             measures = filter(None, (each.measure for each in resource.results))
             if any(self._register.series_of(twin_id, each) in erased for each in measures):
                 return _SERIES_ERASED
-        causes = (self._obstacle(each, folder_of(resource.kind)) for each in twin_ids)
+        causes = (self.obstacle(each, folder_of(resource.kind)) for each in twin_ids)
         return next(filter(None, causes), "")
 
     def _erased_series_of(self, twin_id: str) -> set[str]:

@@ -51,6 +51,7 @@ class Series:
         former: The samples of the earlier versions of those Observations.
         held: The ledger's samples in their span, as `_as_imported` returns them.
         unseen: The periods in which the ledger may have further samples.
+        obstacle: Why it takes no new sample, if so.
     """
 
     twin_id: str
@@ -61,6 +62,7 @@ class Series:
     former: list[tuple[Result, Position]] = field(default_factory=list)
     held: dict[bytes, list[Any]] = field(default_factory=dict)
     unseen: list[range] = field(default_factory=list)
+    obstacle: str = ""
 
 
 def touched_series(
@@ -143,9 +145,9 @@ class SeriesComparison:
             if spare[result.time_us]:
                 old, _ = spare[result.time_us].pop()
                 changes.append((SampleChange(result.time_us, old, result.value), position))
-            elif any(result.time_us in each for each in unseen):
+            elif cause := series.obstacle or _UNSEEN * any(result.time_us in it for it in unseen):
                 comparison.accounts.add(Item.READINGS, Fate.READ)
-                self._refuse(position, _UNSEEN, f"{series.name} of {series.twin_id}", 1)
+                self._refuse(position, cause, f"{series.name} of {series.twin_id}", 1)
             else:
                 new.append((result, position))
         for time_us, olds in spare.items():

@@ -11,13 +11,13 @@ from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.fhir.dossiers import DETAILS, LABELS, SUBJECT, Dossier
+from twinledger.client.importing.fhir.dossiers import DETAILS, LABELS, RESULTS, SUBJECT, Dossier
 from twinledger.client.importing.fhir.filing import Filing, Located, locate
 from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.fhir.series import Series, SeriesComparison, touched_series
 from twinledger.client.importing.fhir.updates import Update, send_register, send_updates
 from twinledger.client.importing.lookups import existing_twins, whole
-from twinledger.client.importing.plan import Choices
+from twinledger.client.importing.plan import Choices, OnConflict
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client, Standard
 from twinledger.client.reading.twin_lists import for_each
@@ -71,6 +71,8 @@ class FhirImport(Standard):
         for twin_id, filed in filing.filed.items():
             dossier = dossiers[twin_id]
             series[twin_id] = touched_series(comparison, register, dossier, filed)
+            for own in series[twin_id]:  # an interrupted import may have left samples to send
+                own.obstacle = filing.obstacle(twin_id, RESULTS)
             values = self._values(dossier, series[twin_id], filing.patients.get(twin_id, ""))
             logs, copies = [*dossier.logs.values()], self.choices.copies
             update = Update(twin_id, dossier.twin, values, logs, readers, copies)
@@ -79,6 +81,7 @@ class FhirImport(Standard):
         self._plan_register(comparison, readers)
         samples = SeriesComparison(client, comparison, self.timeout_seconds)
         await samples.compare(series, self.choices.privacy._replace(readers=readers))
+        comparison.stop = comparison.stop or _conflict(comparison, self.choices)
 
     async def _readers(self, client: Client, opener: Opener) -> tuple[str, ...]:
         """Returns the readers of all that the import stores. A mistyped one stops it here."""
@@ -154,6 +157,19 @@ class FhirImport(Standard):
 
     async def send_last(self, client: Client, delivery: Delivery) -> None:
         """Sends nothing."""
+
+
+def _conflict(comparison: Comparison, choices: Choices) -> LedgerError | None:
+    """Returns the error for conflicts, whose usual advice is about samples. Refusals come first."""
+    conflicts, is_refused = comparison.conflicts.grouped(), bool(comparison.refusals.grouped())
+    is_first = choices.skip_refused or not is_refused
+    if not (conflicts and is_first and choices.on_conflict is OnConflict.STOP):
+        return None
+    step = (
+        "--on-conflict skip keeps the stored resources, and --on-conflict write replaces them and"
+        " corrects their samples. Nothing was recorded."
+    )
+    return LedgerError(Code.IMPORT_CONFLICT, str(conflicts[0]), next_step=step)
 
 
 def _check(choices: Choices, model: str) -> None:
