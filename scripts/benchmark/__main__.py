@@ -26,6 +26,7 @@ COMMANDS: Final = {
     "ifc": "cluster.buildings",
     "connectors": "cluster.connectors",
     "kafka": "cluster.kafka",
+    "opcua": "cluster.opcua",
     "steady": "cluster.steady",
     "memory": "cluster.memory",
     "content": "cluster.content",

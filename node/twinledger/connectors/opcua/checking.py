@@ -97,6 +97,8 @@ async def _check_twins(
 def privacy_remark(settings: Settings) -> str:
     """Says who will see the readings."""
     public = sum(not each.is_private() for each in settings.variables)
+    if not settings.variables:
+        return "there are no [[variables]] yet; --browse proposes them"
     if settings.outbox.is_private() or not public:
         return "all are private"
     count = plural(public, "variable")

@@ -277,25 +277,31 @@ async def _secure(client: Client, server: ServerSection) -> None:
 
 
 async def _log_in(client: Client, server: ServerSection, password: str | None) -> None:
+    with _typed_errors(server):
+        await client.connect_socket()
+        await client.send_hello()
+    is_open = False
     try:
         with _typed_errors(server):
-            await client.connect_socket()
-            await client.send_hello()
             await client.open_secure_channel()
+            is_open = True
             await client.create_session()
             await client.activate_session(server.username, password)
     except Fault as fault:
         if (name := status_name(fault.status)).startswith(_OF_LOGINS):
             login = f"the login of {server.username}" if server.username else "an anonymous login"
             step = "Check server.username and server.password_file."
-            raise LedgerError(
-                Code.OPCUA_REFUSED, f"it refuses {login} ({name})", next_step=step
-            ) from fault
-        if name.startswith(_OF_CERTIFICATES):
-            detail = f"it refuses the connector's certificate ({name})"
+            detail = f"it refuses {login} ({name})"
+        elif server.security == "none":
+            raise
+        elif name.startswith(_OF_CERTIFICATES) or not (is_open or fault.status):
+            # Some servers only hang up, and the library loses the reason that others give.
             step = f"Have the server trust {server.certificate}, and check the clocks of both."
-            raise LedgerError(Code.OPCUA_REFUSED, detail, next_step=step) from fault
-        raise
+            cause = name if fault.status else "as a rule because it does not trust the certificate"
+            detail = f"it opens no secure channel for the connector ({cause})"
+        else:
+            raise
+        raise LedgerError(Code.OPCUA_REFUSED, detail, next_step=step) from fault
 
 
 async def _renew(client: Client) -> None:

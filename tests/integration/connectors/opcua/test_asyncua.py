@@ -1,5 +1,6 @@
 """The OPC UA connector against asyncua's server, from the settings file to the ledger."""
 
+import asyncio
 import json
 import uuid
 import warnings
@@ -7,6 +8,8 @@ from datetime import UTC, datetime
 
 import pytest
 from asyncua import ua
+from asyncua.common.utils import ServiceError
+from asyncua.server.uaprocessor import UaProcessor
 
 from tests.support.connectors.opcua import (
     START_US,
@@ -16,10 +19,13 @@ from tests.support.connectors.opcua import (
     settings_file,
     until,
 )
-from twinledger.client import Code
+from twinledger.client import Code, LedgerError
 from twinledger.connectors import read_status, store
 from twinledger.connectors.opcua import backfill, browsing, running
-from twinledger.connectors.opcua.settings import load
+from twinledger.connectors.opcua.session import open_session
+from twinledger.connectors.opcua.settings import ServerSection, load
+from twinledger.connectors.opcua.subscription import Subscription
+from twinledger.connectors.opcua.variables import Variable
 
 OPEN = 'security = "none"'
 UNECE = "http://www.opcfoundation.org/UA/units/un/cefact"
@@ -64,6 +70,7 @@ def test_a_proposal_runs_as_it_is_and_records_every_usable_type(site, plc, tmp_p
         "levels": ([1.5, 2.5], [1.5, 2.5]),
         "since": (datetime(2026, 1, 2, tzinfo=UTC), "2026-01-02T00:00:00Z"),
         "state": (ua.LocalizedText("running"), "running"),
+        "raw": (b"\x00\xff", b"\x00\xff"),
         "batch": (guid, str(guid)),
     }
     for label, (value, _) in kinds.items():
@@ -76,11 +83,12 @@ def test_a_proposal_runs_as_it_is_and_records_every_usable_type(site, plc, tmp_p
     site.identity("clinic").save(tmp_path / "admin.key")
 
     printed = command("opcua", config, "--browse", proposal, "--under", node_text(name)).output
-    assert "adds 8 variables of 1 twin" in printed
+    assert "adds 9 variables of 1 twin" in printed
     assert "1 with a structure" in printed
     assert "1 with a value that is too large" in printed
     assert "# the server's unit is degreeFahrenheit" in proposal.read_text()
     assert "FAILED  the twins" in command("opcua", proposal, "--check").output
+    assert command("opcua", proposal, "--create-twins", tmp_path / "gateway.key").exit_code
     for expected in ("Created 1 twin.", "Created 0 twins."):
         assert (
             expected in command("opcua", proposal, "--create-twins", tmp_path / "admin.key").output
@@ -93,7 +101,7 @@ def test_a_proposal_runs_as_it_is_and_records_every_usable_type(site, plc, tmp_p
     again = command(
         "opcua", proposal, "--browse", tmp_path / "more.toml", "--under", node_text(name)
     )
-    assert "8 mapped already" in again.output
+    assert "9 mapped already" in again.output
 
 
 def test_browsing_is_bounded_and_overwrites_nothing(site, plc, tmp_path, monkeypatch):
@@ -202,3 +210,60 @@ def test_a_variable_that_the_server_gets_later_is_recorded_from_then(
         until_settled(config, 1)
     assert problems[1].ended
     assert set(values(site, name, "late")) == {5}
+
+
+def test_a_server_that_does_not_trust_the_connector_is_told_apart_from_an_outage(
+    site, plc, tmp_path, monkeypatch
+):
+    async def distrust(*_):
+        raise ServiceError(ua.StatusCodes.BadCertificateUntrusted)
+
+    def hang_up_if_secure(processor, header, *rest, opening=UaProcessor.open_secure_channel):
+        if header.SenderCertificate:
+            processor._transport.abort()
+        else:
+            opening(processor, header, *rest)
+
+    config = settings_file(tmp_path, site, plc.address, f'fingerprints = ["{plc.fingerprint}"]')
+    advice = f"Have the server trust {tmp_path / 'opcua-client.der'}"
+    monkeypatch.setattr(plc.server.iserver, "certificate_validator", distrust)
+    assert advice in command("opcua", config, "--check").output
+    monkeypatch.setattr(UaProcessor, "open_secure_channel", hang_up_if_secure)
+    assert advice in command("opcua", config, "--check").output
+
+
+def test_a_full_queue_counts_as_an_overflow_though_the_server_flags_none(site, plc, tmp_path):
+    machine, name = plc.machine()
+    node = plc.variable(machine, "flow")
+    settings = load(
+        settings_file(tmp_path, site, plc.address, f"{OPEN}\nqueue_size = 3", name, "flow")
+    )
+
+    async def fall_behind():
+        async with open_session(settings.server) as session:
+            subscription = await Subscription.create(session, settings.server)
+            await subscription.add([variable := Variable(settings.variables[0])])
+            for number in range(1, 10):
+                plc.set(node, float(number))
+            return (await subscription.receive())[variable]
+
+    changes = [(it.outcome.value, it.follows_overflow) for it in asyncio.run(fall_behind())]
+    assert changes == [(7, True), (8, False), (9, False)]
+
+
+@pytest.mark.parametrize("answer", [b"", b"HTTP/1.1 400 Bad Request\r\n\r\n", b"ACKF\x09\0\0\0\0"])
+def test_another_kind_of_server_is_a_plain_error(answer):
+    async def reply(reader, writer):
+        await reader.read(8)
+        writer.write(answer)
+        writer.close()
+
+    async def connect():
+        async with await asyncio.start_server(reply, "127.0.0.1") as server:
+            address = f"opc.tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            async with open_session(ServerSection(address=address, security="none")):
+                pass
+
+    with pytest.raises(LedgerError) as caught:
+        asyncio.run(connect())
+    assert caught.value.code is Code.OPCUA_UNAVAILABLE

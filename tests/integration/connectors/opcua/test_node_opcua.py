@@ -1,95 +1,46 @@
 """The OPC UA connector as a process, against node-opcua with 5,000 changes each second."""
 
 import csv
-import hashlib
 import shutil
 import signal
-import subprocess
 from collections import defaultdict
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from datetime import datetime
 from itertools import product
 from pathlib import Path
 
+import httpx
 import pytest
 
-from tests.support.connectors.opcua import command, settings_file, until
+from tests.support.connectors.node_opcua import NodeOpcua
+from tests.support.connectors.opcua import command, settings_file
 from tests.support.connectors.plant import Connector
 from tests.support.nodes.single_node import free_address
 from twinledger.connectors.opcua.variables import read_gaps
-from twinledger.connectors.store import read_marks
 from twinledger.inputs.times import microseconds
 
 MACHINES = 50
 
 
 @pytest.fixture
-def program(tmp_path) -> Path:
-    """The server's script, beside node-opcua at its pinned version."""
+def server(tmp_path) -> NodeOpcua:
     if shutil.which("node") is None or shutil.which("npm") is None:
         pytest.skip("node or npm is not installed")
-    folder = shutil.copytree(Path(__file__).with_name("node_server"), tmp_path / "server")
-    install = ["npm", "install", "--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts"]
-    subprocess.run(install, cwd=folder, check=True, timeout=240)
-    return folder / "server.mjs"
+    return NodeOpcua(tmp_path / "server", MACHINES)
 
 
-@contextmanager
-def serving(program: Path, address: str):
-    """Runs the server, and kills it. Yields a function that ends its changes."""
-    log = program.with_name("log")
-    words = ["node", str(program), address.rpartition(":")[2], str(program.parent), str(MACHINES)]
-
-    def hold_still() -> None:
-        process.send_signal(signal.SIGUSR2)
-        until(lambda: "still" in log.read_text())
-
-    with log.open("w") as output, subprocess.Popen(words, stdout=output, stderr=output) as process:
-        try:
-            until(lambda: "ready" in log.read_text() or process.poll() is not None)
-            assert process.poll() is None, log.read_text()
-            yield hold_still
-        finally:
-            process.kill()
-
-
-def ticks_us(program: Path) -> list[int]:
-    """Returns the time of each of the server's changes, from its own record."""
-    lines = program.with_name("record").read_text().splitlines()
-    return [1000 * int(line.split()[1]) for line in lines]
-
-
-def proposed_settings(site, program: Path, address: str, folder: Path) -> Path:
-    fingerprint = hashlib.sha256(program.with_name("server.der").read_bytes()).hexdigest()
-    (folder / "password").write_text("sesame")
+def proposed_settings(site, server: NodeOpcua, metrics: str, folder: Path) -> Path:
     site.identity("clinic").save(folder / "admin.key")
-    lines = f"""fingerprints = ["{fingerprint}"]
-        username = "line"
-        password_file = "password"
-        sampling_seconds = 0
-        queue_size = 4"""
-    first, config = settings_file(folder, site, address, lines), folder / "plant.toml"
-    first.write_text(first.read_text().replace("max_age_seconds = 0.05", "max_age_seconds = 2"))
+    lines = f'{server.settings()}queue_size = 4\n[metrics]\nlisten = "{metrics}"'
+    first, config = settings_file(folder, site, server.address, lines), folder / "plant.toml"
+    first.write_text(first.read_text().replace("max_age_seconds = 0.05", "max_age_seconds = 5"))
     assert "5,000 variables of 50 twins" in command("opcua", first, "--browse", config).output
     assert command("opcua", config, "--create-twins", folder / "admin.key").exit_code == 0
     return config
 
 
-def let_pass(program: Path, count: int) -> None:
-    last = len(ticks_us(program)) + count
-    until(lambda: len(ticks_us(program)) >= last)
-
-
-def catch_up(program: Path, connector: Connector) -> int:
-    """Waits until the server's newest values are in the outbox, and returns their time."""
-
-    def has_all() -> bool:
-        positions = read_marks(connector.config.with_name("outbox.sqlite"), "opcua/at/").values()
-        return len(positions) == 100 * MACHINES and min(positions) >= newest_us
-
-    newest_us = ticks_us(program)[-1]
-    connector.until(has_all)
-    return newest_us
+def metrics_text(address: str) -> str:
+    return httpx.get(f"http://{address}/metrics", timeout=60, trust_env=False).text
 
 
 def recorded_series(site, folder: Path) -> dict[tuple[str, str], list[tuple[int, float]]]:
@@ -106,38 +57,40 @@ def recorded_series(site, folder: Path) -> dict[tuple[str, str], list[tuple[int,
 @pytest.mark.full
 @pytest.mark.timeout(900)
 def test_through_restarts_nothing_is_doubled_and_each_gap_is_filled_or_reported(
-    site, program, tmp_path
+    site, server, tmp_path
 ):
-    address = f"opc.tcp://{free_address()}"
+    outbox, metrics = tmp_path / "outbox.sqlite", free_address()
     with ExitStack() as first_server:
-        first_server.enter_context(serving(program, address))
-        with Connector(proposed_settings(site, program, address, tmp_path), "opcua") as connector:
+        first_server.enter_context(server)
+        with Connector(proposed_settings(site, server, metrics, tmp_path), "opcua") as connector:
             connector.until_printed("Subscribed to 5,000 variables.")
-            first_us = catch_up(program, connector)
-            let_pass(program, 2)
+            first_us = server.until_stored(outbox)
+            server.let_pass(2)
             connector.kill()
-            let_pass(program, 3)
+            server.let_pass(3)
             connector.start()
-            catch_up(program, connector)
+            server.until_stored(outbox)
             connector.send_signal(signal.SIGSTOP)  # until the server's queues have overflowed
-            let_pass(program, 7)
+            server.let_pass(7)
             connector.send_signal(signal.SIGCONT)
-            whole_until_us = catch_up(program, connector)
+            whole_until_us = server.until_stored(outbox)
             first_server.close()
-            with serving(program, address) as hold_still:
-                let_pass(program, 2)
-                hold_still()
-                catch_up(program, connector)
+            with server:
+                server.let_pass(2)
+                server.hold_still()
+                server.until_stored(outbox)
                 connector.kill()
-                connector.start()  # and gets 5,000 values that it has had
-                connector.until(lambda: connector.output.count("Subscribed") >= 4)
+                subscriptions = connector.output.count("Subscribed")
+                connector.start()
+                connector.until(lambda: connector.output.count("Subscribed") > subscriptions)
+                connector.until(lambda: '"repeat"} 5000' in metrics_text(metrics))
                 connector.until(lambda: not connector.status.waiting)
                 assert connector.stop() == 0
     assert connector.status.recorded == connector.status.accepted
     assert connector.status.repeats == 0, "a repeat was left to the outbox's short memory"
 
-    gaps, ticks = defaultdict(list), ticks_us(program)
-    for gap in read_gaps(tmp_path / "outbox.sqlite"):
+    gaps, ticks = defaultdict(list), server.ticks_us()
+    for gap in read_gaps(outbox):
         gaps[gap.twin, gap.name].append(range(gap.after_us + 1, gap.before_us))
     series = recorded_series(site, tmp_path / "export")
     assert sum(map(len, series.values())) == connector.status.recorded

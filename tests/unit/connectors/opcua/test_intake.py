@@ -112,7 +112,9 @@ def test_a_value_without_a_source_time_gets_the_servers_or_that_of_its_arrival()
     assert [each.code for each in recorder.problems.open] == [Code.SOURCE_TIME_DOUBTFUL]
 
 
-@pytest.mark.parametrize("number", [float("-inf"), 4.2e299, "42" * 1000, 2**64 - 42, ua.Range(4, 2)])
+@pytest.mark.parametrize(
+    "number", [float("-inf"), 4.2e299, "42" * 1000, 2**64 - 42, ua.Range(4, 2)]
+)
 def test_an_unusable_value_is_counted_and_never_quoted(number):
     recorder = Recorder()
     is_unsigned = isinstance(number, int)
