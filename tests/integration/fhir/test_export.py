@@ -60,6 +60,7 @@ def test_another_members_export_comes_back_equal(site, clinic, name):
     assert resources_in(insurer.export(f"again-{name}")[0]) == resources_in(file)
 
 
+@pytest.mark.full
 def test_ndjson_links_by_id_or_identifier_where_a_bundle_had_only_a_urn(site, clinic):
     clinic.load(WITHOUT_IDS)
     original = resources_in(clinic.folder / "in.ndjson")
@@ -93,6 +94,7 @@ def test_a_reader_of_the_results_gets_the_newest_of_those_and_no_name(site, clin
 
 
 @pytest.mark.parametrize("content", [b"not gzip", b""])
+@pytest.mark.full
 def test_a_file_that_somebody_replaced_is_named(clinic, content):
     clinic.load(observation())
     clinic.ledger.content.attach(clinic.twins()["p1"].id, content, name="results/0001.ndjson.gz")
@@ -100,6 +102,7 @@ def test_a_file_that_somebody_replaced_is_named(clinic, content):
         clinic.export("out.json")
 
 
+@pytest.mark.full
 def test_a_twin_that_another_member_made_under_the_clinics_name_is_left_out(site, clinic):
     line = {"name": "Patient/p1", "revision": 1, "fullUrl": "", "resource": patient()}
     insurer, twin_id = site.client("insurer"), f"{clinic.prefix}patient-0"

@@ -55,6 +55,7 @@ def test_no_block_and_nothing_that_another_member_has_or_is_told_holds_a_text(si
     assert not any(it.relationships or it.properties or it.series for it in twins)
 
 
+@pytest.mark.full
 def test_another_member_gives_the_same_patient_another_pseudonym(site, clinic):
     insurer = Clinic(site.client("insurer"), clinic.folder, clinic.source, "insurer")
     for each in (clinic, insurer):
@@ -95,6 +96,7 @@ def test_an_import_brings_no_erased_patient_back(clinic, name):
     assert clinic.export("out.ndjson")[1]["erased_resources"] == 1
 
 
+@pytest.mark.full
 def test_an_erased_series_takes_no_result_but_the_others_do(clinic):
     clinic.load(observation())
     twin = clinic.twins()["p1"]
@@ -150,6 +152,7 @@ def test_two_first_imports_share_one_key_and_none_goes_on_without_it(new_site, t
     assert admin.load(patient(), observation()).new.twins == 1
 
 
+@pytest.mark.full
 def test_an_import_that_another_overtakes_overwrites_nothing(clinic, monkeypatch):
     async def is_never(*_):
         return False

@@ -17,8 +17,9 @@ from tests.support.exchange.fhir import (
 )
 from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError
+from twinledger.client.fhir import logs
 from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.fhir import logs, series
+from twinledger.client.importing.fhir import series
 
 
 def causes(plan):
@@ -86,6 +87,7 @@ def test_a_result_in_error_stops_counting_and_may_be_entered_again(clinic):
     assert clinic.samples() == [(8, 61)]
 
 
+@pytest.mark.full
 def test_a_result_in_error_stops_counting_although_it_has_lost_its_subject(clinic):
     clinic.load(observation())
     clinic.load(observation(status="entered-in-error", subject=None))
@@ -108,6 +110,7 @@ def test_a_different_result_of_unknown_age_is_a_conflict(clinic):
     assert clinic.samples() == [(8, 62)]
 
 
+@pytest.mark.full
 def test_a_persons_correction_outlasts_the_same_file_but_not_a_newer_version(clinic):
     clinic.load(observation(), observation("o2", 70, effectiveDateTime=NINE))
     twin, times = clinic.twins()["p1"], [*map(datetime.fromisoformat, (EIGHT, NINE))]
@@ -118,6 +121,7 @@ def test_a_persons_correction_outlasts_the_same_file_but_not_a_newer_version(cli
     assert clinic.samples() == [(8, 64)]
 
 
+@pytest.mark.full
 def test_observations_without_an_id_are_known_by_their_content_and_their_patient(clinic):
     pulses = [observation(None), observation(None, 62), observation(None, of="Patient/p2")]
     plan = clinic.load(*pulses, pulses[0])
@@ -141,6 +145,7 @@ def test_every_kind_of_reference_finds_the_patient_of_an_earlier_import(clinic):
     assert ([*clinic.twins()], clinic.samples()) == (["p1"], [(8, each) for each in range(6)])
 
 
+@pytest.mark.full
 def test_a_urn_that_two_bundles_use_means_the_patient_of_its_own_bundle(clinic):
     first, second = (
         bundle(("urn:uuid:1", patient(f"p{it}")), observation(f"o{it}", it, "urn:uuid:1"))
@@ -177,12 +182,14 @@ def test_an_id_of_another_person_is_refused_with_its_results_until_a_source_is_n
         clinic.ledger.export(clinic.folder / "both.json", format="fhir", prefix=clinic.prefix[:-1])
 
 
+@pytest.mark.full
 def test_a_result_for_the_same_id_at_another_server_is_refused(clinic):
     clinic.load(bundle(("https://a.example/Patient/p1", patient())))
     plan = clinic.plan(bundle(("https://b.example/Observation/o1", observation())))
     assert "another server" in causes(plan)
 
 
+@pytest.mark.full
 def test_a_changed_patient_replaces_the_details(clinic):
     for version, family in enumerate(("Byron", "Lovelace")):
         meta = {"versionId": str(version)}
@@ -205,6 +212,7 @@ def test_the_same_file_completes_an_import_that_stopped_before_its_samples(clini
     assert clinic.samples() == [(8, 62), (9, 61)]
 
 
+@pytest.mark.full
 def test_a_full_file_is_followed_by_another_and_is_not_written_again(clinic, monkeypatch):
     monkeypatch.setattr(logs, "FULL_BYTES", 500)
     clinic.load(*(observation(f"o{it}", it) for it in range(3)))
@@ -215,6 +223,7 @@ def test_a_full_file_is_followed_by_another_and_is_not_written_again(clinic, mon
     assert clinic.samples() == [(8, 1), (8, 2), (8, 3), (8, 9)]
 
 
+@pytest.mark.full
 def test_tests_beyond_a_twins_series_are_stored_and_counted(clinic, monkeypatch):
     monkeypatch.setattr(series, "SERIES_MAX", 1)
     plan = clinic.load(observation(), observation("o2", code=code("2339-0")))

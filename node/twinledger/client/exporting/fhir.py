@@ -9,9 +9,8 @@ from twinledger.client.content.holders import Holders
 from twinledger.client.exporting.documents import DocumentExport
 from twinledger.client.exporting.snapshot import Snapshot
 from twinledger.client.exporting.spool import open_spool
-from twinledger.client.importing.fhir.dossiers import DETAILS, LABELS, RESULTS, Dossier
-from twinledger.client.importing.fhir.logs import parts_of
-from twinledger.client.importing.fhir.register import KEY_LABEL, PREFIX
+from twinledger.client.fhir.dossiers import DETAILS, KEY_LABEL, LABELS, PREFIX, RESULTS, Dossier
+from twinledger.client.fhir.logs import parts_of
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.archive.manifest import Omission, Reason
 from twinledger.exchange.fhir.json_text import json_text

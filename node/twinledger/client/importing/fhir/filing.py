@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
+from twinledger.client.fhir.dossiers import RESULTS, Dossier, Version, folder_of
+from twinledger.client.fhir.logs import parts_of
 from twinledger.client.importing.comparison import Comparison
-from twinledger.client.importing.fhir.dossiers import RESULTS, Dossier, Version, folder_of
-from twinledger.client.importing.fhir.logs import parts_of
 from twinledger.client.importing.fhir.register import Register
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, Subject

@@ -13,7 +13,8 @@ from itertools import islice
 from typing import Final
 
 from twinledger.client.content.opening import Opener
-from twinledger.client.importing.fhir.logs import Log, damaged
+from twinledger.client.fhir.dossiers import PREFIX
+from twinledger.client.fhir.logs import Log, damaged
 from twinledger.client.importing.standard import Client
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.resources import kind_of
@@ -21,9 +22,7 @@ from twinledger.exchange.fhir.results import Measure
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.twins.content.records import Content
 
-PREFIX: Final = "fhir-"
 KEY: Final = "key"
-KEY_LABEL: Final = "FHIR-Key"
 _HEX: Final = re.compile(r"[0-9a-f]{64}")
 _NAMES_PER_LINE: Final = 10_000
 

@@ -12,8 +12,8 @@ from itertools import chain
 from typing import Any, Final
 
 from twinledger.client.connection.warning import redirected
+from twinledger.client.fhir.dossiers import Dossier
 from twinledger.client.importing.comparison import Comparison
-from twinledger.client.importing.fhir.dossiers import Dossier
 from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.lookups import whole

@@ -9,9 +9,9 @@ from typing import Any, Final
 from twinledger.client import operations
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager
+from twinledger.client.fhir.dossiers import DETAILS, LABELS, RESULTS, SUBJECT, Dossier
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.fhir.dossiers import DETAILS, LABELS, RESULTS, SUBJECT, Dossier
 from twinledger.client.importing.fhir.filing import Filing, Located, locate
 from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.fhir.series import Series, SeriesComparison, touched_series

@@ -10,9 +10,10 @@ from twinledger.client import operations
 from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager, Terms, value_sources
+from twinledger.client.fhir.dossiers import KEY_LABEL
+from twinledger.client.fhir.logs import Log
 from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.fhir.logs import Log
-from twinledger.client.importing.fhir.register import KEY, KEY_LABEL, Register
+from twinledger.client.importing.fhir.register import KEY, Register
 from twinledger.client.importing.standard import Client
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.twins import Twin

@@ -6,12 +6,15 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Holders
-from twinledger.client.importing.fhir.logs import Log, damaged, parts_of
+from twinledger.client.fhir.logs import Log, damaged, parts_of
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.json_text import json_text, parsed
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, kind_of
 from twinledger.ledger.errors import Code, LedgerError
 
+PREFIX: Final = "fhir-"
+"""The start of all ids."""
+KEY_LABEL: Final = "FHIR-Key"
 DETAILS: Final = "details"
 """The name of the Patient or Device itself: the folder of its log, and its summary."""
 RESULTS: Final = "results"
