@@ -488,3 +488,13 @@ def termination_signals() -> list[int]:
     import signal
 
     return [each for each in signal.Signals if each.name in ("SIGTERM", "SIGHUP")]
+
+
+def limit_memory(size: int) -> None:
+    """On Linux, limits this process's data to some bytes, and has a crash leave no core file."""
+    if is_linux():
+        import resource
+
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        with suppress(ValueError):  # there is a lower limit already
+            resource.setrlimit(resource.RLIMIT_DATA, (size, size))

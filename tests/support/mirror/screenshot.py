@@ -19,8 +19,8 @@ from twinledger.devnet.control import Devnet
 HEIGHTS: dict[str, int] = {
     "machine": 1446,
     "parts": 1060,
-    "patient": 920,
-    "building": 1900,
+    "patient": 1150,
+    "building": 1120,
     "coldchain": 1100,
 }
 """The height in pixels of each picture, so that it ends below the card that tells the story."""

@@ -22,7 +22,13 @@ from twinledger.client import (
     Simulation,
     TransactionReceipt,
 )
-from twinledger.client.internal.writing import audience, selected, sharing, unsharing
+from twinledger.client.internal.writing import (
+    audience,
+    selected,
+    sharing,
+    unsharing,
+    warn_of_copies,
+)
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path
@@ -151,6 +157,8 @@ def erase(
     for series, periods in selection.series.periods.items():
         readers = sorted({one for each in periods for one in each.present_readers})
         parts[series_leaf_key(series)] = f"the private samples for {', '.join(readers)}"
+    if selection.series.periods:
+        connection.run(lambda it: warn_of_copies(it.content, twin_id, None))
     if parts and not (yes or dry_run):
         _confirm(twin_id, parts)
 

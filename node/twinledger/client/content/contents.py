@@ -45,9 +45,11 @@ from twinledger.twins.content.rights import holders_of
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:
+    from twinledger.client import event_logs
     from twinledger.client.content import changing, fetching, selecting, series_status, staging
     from twinledger.client.content import status as content_status
 else:
+    event_logs = deferred("twinledger.client.event_logs")
     changing = deferred("twinledger.client.content.changing")
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
@@ -382,6 +384,8 @@ class Contents:
         if everything == bool(name):
             raise LedgerError(Code.BAD_REQUEST, "erase needs either a name or everything=True")
         selection = await selected(self, twin_id, name, timeout_seconds, len(authors))
+        if selection.series.periods:
+            await warn_of_copies(self, twin_id, timeout_seconds)
         return await self._apply(selection.erasing(), timeout_seconds, authors, dry_run)
 
     async def _apply(
@@ -566,7 +570,15 @@ async def unsharing(
     if own in holders_of(removed):
         for status in await contents.status(twin_id, name, timeout_seconds=seconds):
             content_status.require_handed_over(status, own, removed)
+    if selection.series.periods:
+        await warn_of_copies(contents, twin_id, seconds)
     return transactions
+
+
+async def warn_of_copies(contents: Contents, twin_id: str, seconds: float | None) -> None:
+    """Warns if EPCIS events hold the values of a twin's private series too."""
+    twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
+    await event_logs.warn_of_logged_events(contents._session, contents._reads, twin)  # noqa: SLF001
 
 
 def _not_empty(name: str) -> str:

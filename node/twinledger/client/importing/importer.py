@@ -5,9 +5,10 @@ import os
 import threading
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import astuple, dataclass, replace
 from functools import partial
 from itertools import chain
+from operator import add
 from pathlib import Path
 from typing import Final
 
@@ -106,7 +107,28 @@ class Importer:
                 (await self._with_firings(plan)).check()
             # The plan was checked as a whole, so no correction may stop it half way.
             with consenting(work.request.choices.public, True, work.request.choices.ignore_rules):
-                return await self._send_quietly(plan, journal)
+                result = await self._send_quietly(plan, journal)
+                if work.request.standard and work.request.standard.has_second_pass:
+                    return await self._second_pass(plan, result, journal)
+                return result
+
+    async def _second_pass(
+        self, plan: ImportPlan, first: ImportResult, journal: Journal
+    ) -> ImportResult:
+        work = _work_of(plan)
+        try:
+            (rest := await self._compare(work.request, work.mark)).check()
+        except LedgerError as error:
+            raise incomplete(error, first) from error
+        warn((each for each in rest.warnings if each not in plan.warnings), may_raise=False)
+        second = await self._send_quietly(rest, journal)
+        return ImportResult(
+            ImportCounts(*map(add, astuple(first.recorded), astuple(second.recorded))),
+            first.transactions + second.transactions,
+            max(first.height, second.height),
+            first.rejections + second.rejections,
+            first.firings + second.firings,
+        )
 
     def _standard(self, staging: Staging, choices: Choices) -> Standard | None:
         if not (entries := staging.standard_entries):

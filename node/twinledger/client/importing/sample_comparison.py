@@ -376,10 +376,12 @@ class SampleComparison:
         )
         values = (both if others else "was {}").format(*map(value_text, (*others[:1], value)))
         detail = f"{series} at {Timestamp(time_us).isoformat()} {values}"
+        own = self._comparison.staging.two_readings if clash is Clash.IN_FILE else ""
+        cause = own or _CAUSES[clash]
         if self._may_undo and others:  # whoever corrects does not want both values to count
-            self._refuse(position, _CAUSES[clash], detail, count=len(indexes))
+            self._refuse(position, cause, detail, count=len(indexes))
             return False
-        if self._comparison.conflict(position, _CAUSES[clash], detail):
+        if self._comparison.conflict(position, cause, detail):
             return True
         self._comparison.accounts.add(Item.READINGS, Fate.CONFLICTS, len(indexes))
         return False

@@ -119,6 +119,7 @@ class Staging:
         privacy: The readers that it asks for.
         seen_height: The height of the first comparison. No later erasure is undone.
         revocable_reason: Samples may return if the reason of their withdrawal begins with this.
+        two_readings: A format's own words for different values of one time in its files.
         files: The names of the files with samples; an `Hour` has their numbers.
         units: The unit that each of them states. A file is listed once for each of its units.
         sample_count: The number of samples in the spool.
@@ -148,6 +149,7 @@ class Staging:
         self.privacy: Privacy = Privacy(())
         self.seen_height: int = 0
         self.revocable_reason: str = ""
+        self.two_readings: str = ""
         self.files: list[str] = []
         self.units: list[str] = []
         self._file_numbers: dict[tuple[str, str], int] = {}

@@ -42,6 +42,11 @@ class Standard(ABC):
         self.choices = choices
         self.timeout_seconds = timeout_seconds
 
+    @property
+    def has_second_pass(self) -> bool:
+        """Whether the latest comparison leaves work that can be planned only once it is sent."""
+        return False
+
     @abstractmethod
     async def stage(self, client: Client, staging: Staging) -> None:
         """Adds the twins, relationships and samples of the entries to a new staging."""
