@@ -14,7 +14,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import suppress
 from importlib import import_module
 from itertools import islice
 from pathlib import Path
@@ -121,7 +120,7 @@ def serve() -> None:
         with needing_extra(reader.extra):
             import_module(reader.library)
         with errors_naming(Path(name), Code.FILE_UNREADABLE):
-            _limit_memory(_SPARE_MEMORY_BYTES + _MEMORY_PER_FILE_BYTE * path.stat().st_size)
+            platform.limit_memory(_SPARE_MEMORY_BYTES + _MEMORY_PER_FILE_BYTE * path.stat().st_size)
             records = reader.records(path.read_bytes(), name)
         _send_records(pipe, records, name)
     except LedgerError as error:
@@ -160,12 +159,3 @@ def _watch_parent(pipe: IO[bytes], patience_s: float) -> None:
         faulthandler.dump_traceback_later(patience_s + PATIENCE_S, exit=True)
         time.sleep(_TICK_S)
         _send(pipe, [])
-
-
-def _limit_memory(size: int) -> None:
-    if platform.is_linux():
-        import resource  # noqa: PLC0415 - Windows lacks it
-
-        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        with suppress(ValueError):  # there is a lower limit already
-            resource.setrlimit(resource.RLIMIT_DATA, (size, size))
