@@ -74,7 +74,8 @@ def _measure(config: Path, server: NodeOpcua, seconds: int) -> str:
         catching_up = time.perf_counter() - started
     rate = (after.accepted - before.accepted) / seconds
     cpu_us = cpu_seconds / (after.accepted - before.accepted) * 1e6
-    return f"| {rate:,.0f} | {after.waiting:,} | {cpu_us:,.0f} | {megabytes:,.0f} | {catching_up:,.1f} |"
+    figures = rate, after.waiting, cpu_us, megabytes, catching_up
+    return f"| {' | '.join(f'{each:,.0f}' for each in figures)} |"
 
 
 async def _up(devnet: Devnet) -> None:

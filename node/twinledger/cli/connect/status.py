@@ -22,7 +22,7 @@ from twinledger.connectors import Problem, Problems, read_rejections, read_statu
 from twinledger.connectors.mapping.settings import connector_of
 from twinledger.connectors.mqtt.settings import load
 from twinledger.connectors.opcua import settings as opcua_settings
-from twinledger.connectors.opcua.variables import Gap, read_gaps
+from twinledger.connectors.opcua.variables import Cause, Gap, read_gaps
 from twinledger.files.extras import needing_extra
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.proofs.wording.phrases import plural
@@ -71,7 +71,7 @@ def _print_gaps(gaps: Sequence[Gap]) -> None:
         others = len({(each.twin, each.name) for each in own}) - 1
         names = f"{own[0].name} of {own[0].twin}" + (f" and {others:,} more" if others else "")
         period = min(each.after_us for each in own), max(each.before_us for each in own)
-        rows.append([*map(time_text, period), names, cause])
+        rows.append([*map(time_text, period), names, str(Cause.__members__.get(cause, cause))])
     click.echo(f"\nValues may be missing in {plural(len(gaps), 'gap')}; --json lists each.")
     print_table(["AFTER", "BEFORE", "VARIABLES", "CAUSE"], rows)
 

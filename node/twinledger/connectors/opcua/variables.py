@@ -48,7 +48,10 @@ class Phase(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """A period in which values of a series or a property may be missing."""
+    """A period in which values of a series or a property may be missing.
+
+    `cause` is a name of `Cause`, or one that a later release has stored.
+    """
 
     kind: Kind
     twin: str
@@ -117,6 +120,5 @@ def read_gaps(outbox_file: Path) -> list[Gap]:
     for key, periods in marks.items():
         kind, name, _, twin = key.removeprefix(_GAPS).split(" ")
         for after_us, before_us, cause, noticed_us in periods:
-            text = str(Cause.__members__.get(cause, cause))  # a later release may know more
-            gaps.append(Gap(Kind(kind), twin, name, after_us, before_us, text, noticed_us))
+            gaps.append(Gap(Kind(kind), twin, name, after_us, before_us, cause, noticed_us))
     return sorted(gaps, key=lambda gap: gap.noticed_us)

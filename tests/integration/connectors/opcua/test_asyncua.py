@@ -194,6 +194,7 @@ def test_an_outage_is_filled_from_the_history_or_stays_known_as_a_gap(
     gaps = json.loads(command("status", config, "--json").stdout)["gaps"]
     periods = {it["name"]: (it["after_us"] - START_US, it["before_us"] - START_US) for it in gaps}
     assert periods == {"short": (0, 7_000_000), "none": (0, 9_000_000)}
+    assert {it["cause"] for it in gaps} == {"HISTORY_SHORT", "NO_HISTORY"}
     assert f"none of {name}" in command("status", config).output
 
 

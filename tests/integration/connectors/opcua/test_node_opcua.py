@@ -4,12 +4,12 @@ import csv
 import shutil
 import signal
 from collections import defaultdict
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from datetime import datetime
+from http.client import HTTPConnection
 from itertools import product
 from pathlib import Path
 
-import httpx
 import pytest
 
 from tests.support.connectors.node_opcua import NodeOpcua
@@ -40,7 +40,9 @@ def proposed_settings(site, server: NodeOpcua, metrics: str, folder: Path) -> Pa
 
 
 def metrics_text(address: str) -> str:
-    return httpx.get(f"http://{address}/metrics", timeout=60, trust_env=False).text
+    with closing(HTTPConnection(address, timeout=60)) as connection:
+        connection.request("GET", "/metrics")
+        return connection.getresponse().read().decode()
 
 
 def recorded_series(site, folder: Path) -> dict[tuple[str, str], list[tuple[int, float]]]:
