@@ -55,7 +55,8 @@ class Write(NamedTuple):
     """One operation of an import.
 
     Attributes:
-        operation: Its bytes, which take a tenth of the message's memory.
+        operation: Its bytes, which take a tenth of the message's memory; or a function that
+            builds it, if it holds no time and no position.
         cost: What it adds to a transaction.
         kind: The field of `ImportCounts` that it adds to.
         number: How much it adds.
@@ -64,7 +65,7 @@ class Write(NamedTuple):
         removal: The bytes of an operation that comes just before it, in the same transaction.
     """
 
-    operation: bytes
+    operation: bytes | Callable[[], Operation]
     cost: Cost
     kind: str
     number: int
@@ -74,7 +75,8 @@ class Write(NamedTuple):
 
     def message(self) -> Operation:
         """Returns its operation."""
-        return Operation.FromString(self.operation)
+        operation = self.operation
+        return operation() if callable(operation) else Operation.FromString(operation)
 
 
 class Comparison:
@@ -91,7 +93,6 @@ class Comparison:
         revisions: How each building model changes.
         firsts: The operations that come first and in order: a design's index, and removals.
         creations: The operations that create twins.
-        doubtful: The parts of them that may hold a time or a position, which are not sent.
         stages: Those that lead twins along their routes, each list before its stage's samples.
         changes: Those that need the twins: updates and relationships.
         replacements: Those that give existing relationships other properties.
@@ -126,7 +127,6 @@ class Comparison:
         self.revisions: list[DesignRevision] = []
         self.firsts: list[Write] = []
         self.creations: list[Write] = []
-        self.doubtful: list[Write] = []
         self.stages: list[tuple[int, list[Write]]] = []
         self.changes: list[Write] = []
         self.replacements: list[Write] = []

@@ -77,9 +77,8 @@ def operations_of(writes: _Transaction) -> list[Operation]:
 def _piece(write: Write | Batch) -> Batch | Change:
     if isinstance(write, Batch):
         return write
-    return Change(
-        [Operation.FromString(it) for it in (write.removal, write.operation) if it], write
-    )
+    removals = [Operation.FromString(write.removal)] if write.removal else []
+    return Change([*removals, write.message()], write)
 
 
 def transactions_of(writes: Iterable[Write], limits: Limits) -> Iterator[Sequence[Write]]:

@@ -432,8 +432,10 @@ class Planner:
             if rejection and rejection.code is not Code.RULE_TOO_COSTLY:  # that is sent in parts
                 _refuse(comparison, writes, rejection)
         samples = [each for stretch in firsts.values() for each in stretch]
-        for writes in (comparison.doubtful, comparison.changes, samples):
-            comparison.warnings += await self._doubts(writes)
+        for writes in (comparison.creations, comparison.changes):
+            built = [each for each in writes if not callable(each.operation)]
+            comparison.warnings += await self._doubts(built)
+        comparison.warnings += await self._doubts(samples)
 
     async def _doubts(self, writes: Sequence[Write | Batch]) -> list[Finding]:
         """Returns the first few warnings about times and positions, wherever they stand."""

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
+from functools import lru_cache, partial
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
@@ -28,6 +29,8 @@ from twinledger.v1.operation_pb2 import Unrelate
 
 HUBS_MAX: Final = 20
 """For so many existing targets, those that gain the most, the incoming relationships are read."""
+_LENGTHS_BYTES: Final = 1
+"""Long ids take longer lengths than those of one letter."""
 _RAISE: Final = "a vote can raise max_relationships"
 _NOT_STORED: Final = "properties of relationships"
 _Key: TypeAlias = tuple[str, str, str]
@@ -49,6 +52,9 @@ class RelationshipComparison:
         wanted = self._stored.keys() & comparison.staging.relationships.keys()
         self._incoming = Counter(target for _, _, target in wanted)
         self._gains = Counter[str]()
+        self._bare_cost = lru_cache(4096)(
+            lambda name: Cost.of(_relate(("a", name, "b"), {}), comparison.limits)
+        )
 
     def is_stored(self, key: _Key) -> bool:
         """Returns whether the ledger has a relationship."""
@@ -137,13 +143,14 @@ class RelationshipComparison:
         return values
 
     def _write(self, key: _Key, properties: dict[str, Any], position: Position) -> Write:
-        operation = Operation()
-        relate = operation.relate
-        relate.source_id, relate.name, relate.target_id = key
+        source, name, target = key
+        build = partial(_relate, key, properties)
         if properties:
-            relate.properties.CopyFrom(to_message(properties))
-        raw, cost = operation.SerializeToString(), Cost.of(operation, self._comparison.limits)
-        return Write(raw, cost, "relationships", 1, (key[0], key[2]), position)
+            raw, cost = build().SerializeToString(), Cost.of(build(), self._comparison.limits)
+            return Write(raw, cost, "relationships", 1, (source, target), position)
+        size, work = self._bare_cost(name)
+        cost = Cost(size + len(source) + len(target) + _LENGTHS_BYTES, work)
+        return Write(build, cost, "relationships", 1, (source, target), position)
 
     def _fault_of_ends(self, source: str, target: str) -> str:
         comparison = self._comparison
@@ -191,6 +198,15 @@ class RelationshipComparison:
                     )
                     finding = Finding("RELATIONSHIPS_NEAR_LIMIT", text, twin=target)
                     self._comparison.warnings.append(finding)
+
+
+def _relate(key: _Key, properties: dict[str, Any]) -> Operation:
+    operation = Operation()
+    relate = operation.relate
+    relate.source_id, relate.name, relate.target_id = key
+    if properties:
+        relate.properties.CopyFrom(to_message(properties))
+    return operation
 
 
 def _cells(key: _Key) -> list[str]:

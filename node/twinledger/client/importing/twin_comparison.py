@@ -1,20 +1,26 @@
 """Decides which twins to create, and which properties of existing twins to set."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import lru_cache
-from itertools import chain
+from functools import partial
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.delivery.lateness import date_update
 from twinledger.client.importing.comparison import Comparison, Write, identity
+from twinledger.client.importing.creations import (
+    ABSENT,
+    Key,
+    PlainCosts,
+    add_changes,
+    creation,
+    paths_above,
+    plain_creation,
+)
 from twinledger.client.importing.findings import cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Operation
-from twinledger.client.plans.doubts import degrees_of
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.wire import fill_scalar, to_message
 from twinledger.exchange.records import (
     Fate,
     Item,
@@ -23,25 +29,16 @@ from twinledger.exchange.records import (
     advising,
 )
 from twinledger.inputs.fitting import Slot
-from twinledger.inputs.positions import check_positions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, segment_name, twin_name
 from twinledger.ledger.names import Section
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1 import operation_pb2
 
-_Key: TypeAlias = tuple[Section, str]
-_Values: TypeAlias = dict[_Key, Any]
+_Values: TypeAlias = dict[Key, Any]
 
-_SECTIONS: Final = {
-    Section.REPORTED: operation_pb2.SECTION_REPORTED,
-    Section.DESIRED: operation_pb2.SECTION_DESIRED,
-}
-_SLOTS: Final = {each: Slot(each.value) for each in _SECTIONS}
-_ABSENT: Final = object()
-_PATHS_MAX: Final = 16_384
+_SLOTS: Final = {each: Slot(each.value) for each in Section}
 _DIGESTS: Final = {"ifc/placement": "moved", "ifc/shape": "reshaped"}
-_PLAIN_TYPES: Final = frozenset({str, int, float, bool, type(None)})
 _EARLIER_MODEL: Final = advising(
     "the twin still has an earlier model; import that model's samples with --skip-refused, then"
     " migrate the twin, and import again",
@@ -67,7 +64,7 @@ class TwinComparison:
         self._model_ids = model_ids
         self._requires_models = requires_models
         self._room = Room.of(comparison.limits)
-        self._plain_work = lru_cache(_PATHS_MAX)(self._measure)
+        self._plain_costs = PlainCosts(comparison.limits)
         self._differing: set[str] = set()
         """The twins with a conflict that is not written."""
 
@@ -135,37 +132,30 @@ class TwinComparison:
                 "this ledger requires a registered model for every twin; --model names one", "model"
             )
             raise _RefusedError(cause, "")
+        if write := self._plain_creation(twin_id, entries):
+            comparison.plan(comparison.creations, write)
+            return
         values = self._values(twin_id, entries)
         self._check_count(len(values))
-        write = self._creation(twin_id, values, entries[0])
+        terms = "twins", 1, (twin_id,), entries[0]
+        write = self._write(creation(twin_id, model, values.items()), *terms)
         if self._room.share(write.cost) > 1:  # its properties follow in several transactions
             updates = [*self._updates(twin_id, None, [*values.items()], entries[0])]
             comparison.changes += [each._replace(number=0) for each in updates]
-            write = self._creation(twin_id, {}, entries[0])
+            write = self._write(creation(twin_id, model), *terms)
         comparison.plan(comparison.creations, write)
 
-    def _creation(self, twin_id: str, values: _Values, entry: TwinEntry) -> Write:
-        """Returns a creation. Parsing its plain values would take as long as all the rest."""
-        model, work, special = self._comparison.models[twin_id], 0, _Values()
-        for key, value in values.items():
-            if type(value) in _PLAIN_TYPES and (its_work := self._plain_work(key)):
-                work += its_work
-            else:
-                special[key] = value
-        part = self._write(_creation_of(twin_id, model, special), "twins", 1, (twin_id,), entry)
-        raw = _creation_of(twin_id, model, values).SerializeToString()
-        if special:
-            self._comparison.doubtful.append(part)
-        cost = Cost(part.cost.size + len(raw) - len(part.operation), part.cost.work + work)
-        return Write(raw, cost, "twins", 1, part.twins, part.position)
-
-    def _measure(self, key: _Key) -> int:
-        """Returns the work that a plain value adds to a creation; 0 if it may be a position."""
-        one, none = (
-            Cost.of(_creation_of("any", "", each), self._comparison.limits)
-            for each in ({key: 0}, {})
-        )
-        return 0 if degrees_of(key[1]) else one.work - none.work
+    def _plain_creation(self, twin_id: str, entries: Sequence[TwinEntry]) -> Write | None:
+        """Returns a creation that is built later, unless there is anything to fit or to doubt."""
+        entry, label = entries[0], self._comparison.models[twin_id]
+        if entries[1:] or entry.units or entry.desired or self._comparison.model_of(twin_id):
+            return None
+        self._check_count(len(entry.reported))
+        cost = self._plain_costs.of(twin_id, label, entry.reported)
+        if cost is None or self._room.share(cost) > 1:
+            return None
+        build = partial(plain_creation, twin_id, label, entry.reported)
+        return Write(build, cost, "twins", 1, (twin_id,), entry.position)
 
     def _check_model(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
         comparison, label = self._comparison, _model_named(entries)
@@ -190,12 +180,12 @@ class TwinComparison:
             self._check_model(twin, entries)
         stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
         values, added, differences = self._values(twin.id, entries), 0, list[str]()
-        changed = [(key, _ABSENT) for key in _outdated(stored, values, top)] if top else []
-        differences += (_difference(key, stored.pop(key), _ABSENT) for key, _ in changed)
+        changed = [(key, ABSENT) for key in _outdated(stored, values, top)] if top else []
+        differences += (_difference(key, stored.pop(key), ABSENT) for key, _ in changed)
         for key, value in values.items():
             _refuse_private(twin, key, is_public=comparison.is_public)
             previous = _value_at(stored, key)
-            if previous is _ABSENT:
+            if previous is ABSENT:
                 added += 1
             elif identity(previous) == identity(value):
                 comparison.present["properties"] += 1
@@ -224,14 +214,14 @@ class TwinComparison:
         comparison.present["twins"] += 1
 
     def _updates(
-        self, twin_id: str, twin: Twin | None, items: list[tuple[_Key, Any]], entry: TwinEntry
+        self, twin_id: str, twin: Twin | None, items: list[tuple[Key, Any]], entry: TwinEntry
     ) -> Iterator[Write]:
         """Yields the operations that set some values, each small enough for a transaction."""
         if not items:
             return
         operation = Operation()
         operation.update_twin.twin_id = twin_id
-        _add_changes(operation.update_twin.changes, dict(items))
+        add_changes(operation.update_twin.changes, items)
         if twin is not None:
             (operation,) = reshaped([operation], twin_id, twin)
             if self._comparison.protocol > 1:
@@ -248,13 +238,7 @@ class TwinComparison:
 
     def _values(self, twin_id: str, entries: Sequence[TwinEntry]) -> _Values:
         """Returns the values of all entries of a twin, as its model takes them."""
-        model, values, left_out = self._comparison.model_of(twin_id), _Values(), set[_Key]()
-        if not (model or entries[1:] or entries[0].units or entries[0].desired):
-            values = {(Section.REPORTED, path): it for path, it in entries[0].reported.items()}
-            for value in values.values():  # as in most large files, there is nothing to fit
-                if type(value) not in _PLAIN_TYPES:
-                    check_positions(value)
-            return _not_nested(values)
+        model, values, left_out = self._comparison.model_of(twin_id), _Values(), set[Key]()
         for entry in entries:
             for key, written in _items(entry):
                 value = self._comparison.fitted(model, _SLOTS[key[0]], key[1], written, entry)
@@ -271,7 +255,10 @@ class TwinComparison:
                 values[key] = value
         for key in left_out:
             del values[key]
-        return _not_nested(values)
+        for section, path in values:
+            if above := next((it for it in paths_above(path) if (section, it) in values), None):
+                raise _RefusedError(_BELOW, f"{path_name(path)} and {path_name(above)}")
+        return values
 
     def _check_count(self, count: int) -> None:
         if count > (limit := self._comparison.limits.max_properties):
@@ -299,76 +286,42 @@ def _model_named(entries: Sequence[TwinEntry]) -> str:
     return labels[0] if labels else ""
 
 
-def _items(entry: TwinEntry) -> Iterator[tuple[_Key, Any]]:
+def _items(entry: TwinEntry) -> Iterator[tuple[Key, Any]]:
     for path, value in entry.reported.items():
         yield (Section.REPORTED, path), value
     for path, value in entry.desired.items():
         yield (Section.DESIRED, path), value
 
 
-def _creation_of(twin_id: str, model: str, values: _Values) -> Operation:
-    operation = Operation()
-    operation.create_twin.twin_id, operation.create_twin.model = twin_id, model
-    _add_changes(operation.create_twin.changes, values)
-    return operation
-
-
-def _add_changes(changes: Any, values: _Values) -> None:
-    for (section, path), value in values.items():
-        change = changes.add(path=path, section=_SECTIONS[section])
-        if value is _ABSENT:
-            change.delete = True
-        elif type(value) is bool:
-            change.set.bool_value = value
-        elif not fill_scalar(change.set, value):
-            change.set.CopyFrom(to_message(value))
-
-
-def _is_revised(key: _Key, top: str | None) -> bool:
+def _is_revised(key: Key, top: str | None) -> bool:
     """Returns whether a path is one that the reader of a building model fills."""
     return bool(top) and key[0] is Section.REPORTED and key[1].partition("/")[0] in (top, "name")
 
 
-def _outdated(stored: _Values, values: _Values, top: str) -> list[_Key]:
+def _outdated(stored: _Values, values: _Values, top: str) -> list[Key]:
     """Returns the stored paths of an element that its revised model no longer has."""
     return [
         key
         for key in stored
         if key not in values
         and _is_revised(key, top)
-        and not any(type(values.get((key[0], it))) is dict for it in _paths_above(key[1]))
+        and not any(type(values.get((key[0], it))) is dict for it in paths_above(key[1]))
     ]
 
 
-def _difference(key: _Key, previous: Any, value: Any) -> str:
-    if key[1] in _DIGESTS and _ABSENT not in (previous, value):
+def _difference(key: Key, previous: Any, value: Any) -> str:
+    if key[1] in _DIGESTS and ABSENT not in (previous, value):
         return _DIGESTS[key[1]]
-    old, new = ("nothing" if it is _ABSENT else value_text(it) for it in (previous, value))
+    old, new = ("nothing" if it is ABSENT else value_text(it) for it in (previous, value))
     return f"{path_name(key[1])} from {old} to {new}"
 
 
-def _subject(twin_id: str, key: _Key) -> str:
+def _subject(twin_id: str, key: Key) -> str:
     desired = "desired " if key[0] is Section.DESIRED else ""
     return f"{desired}{path_name(key[1])} of {twin_name(twin_id)}"
 
 
-@lru_cache(_PATHS_MAX)
-def _paths_above(path: str) -> tuple[str, ...]:
-    above = path.rpartition("/")[0]
-    return (above, *_paths_above(above)) if above else ()
-
-
-def _not_nested(values: _Values) -> _Values:
-    """Returns the values, or refuses their twin if one lies below another."""
-    paths = [path for _, path in values]
-    if not set(paths).isdisjoint(chain.from_iterable(map(_paths_above, paths))):
-        for section, path in values:
-            if above := next((it for it in _paths_above(path) if (section, it) in values), None):
-                raise _RefusedError(_BELOW, f"{path_name(path)} and {path_name(above)}")
-    return values
-
-
-def _refuse_private(twin: Twin, key: _Key, *, is_public: bool) -> None:
+def _refuse_private(twin: Twin, key: Key, *, is_public: bool) -> None:
     path = f"{key[0]}/{key[1]}/"
     for each in twin.contents:
         if is_public and each.erased:  # else the file may be older than the erasure
@@ -384,18 +337,18 @@ def _refuse_private(twin: Twin, key: _Key, *, is_public: bool) -> None:
             )
 
 
-def _value_at(stored: _Values, key: _Key) -> Any:
+def _value_at(stored: _Values, key: Key) -> Any:
     """Returns the stored value at a path, whether its object is stored whole or by fields."""
     section, path = key
     if key in stored:
         return stored[key]
-    for above in _paths_above(path):
+    for above in paths_above(path):
         if (section, above) in stored:
             value = stored[section, above]
             for name in path.removeprefix(f"{above}/").split("/"):
                 if type(value) is dict:
-                    value = value.get(name, value.get(segment_name(name), _ABSENT))
-                elif value is not _ABSENT:
+                    value = value.get(name, value.get(segment_name(name), ABSENT))
+                elif value is not ABSENT:
                     raise _RefusedError(_BELOW, f"{path_name(path)} and {path_name(above)}")
             return value
     fields: dict[str, Any] = {}
@@ -406,4 +359,4 @@ def _value_at(stored: _Values, key: _Key) -> Any:
             for folder in folders:
                 parent = parent.setdefault(segment_name(folder), {})
             parent[segment_name(name)] = value
-    return fields or _ABSENT
+    return fields or ABSENT
