@@ -3,8 +3,9 @@
 import pytest
 
 from tests.support.exchange.epcis import declared, event, measuring, new_box, packing
-from twinledger.client import Code, LedgerError
+from twinledger.client import Code, LedgerError, Permission
 from twinledger.client.importing.delivery import Delivery
+from twinledger.client.importing.epcis import things
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -160,3 +161,55 @@ def test_an_import_that_stops_half_way_is_completed_by_the_next(site, load, plan
     load(*events)
     assert (related(site, pallet_id), temperatures(site, box_id)) == ({box_id}, [4.1])
     assert site.client().twins.get(box_id).reported == {}
+
+
+def test_a_repeat_reads_no_twins_facts(load, plan, monkeypatch):
+    (pallet, _), (box, _) = new_box(), new_box()
+    events = (
+        event(4, epcList=[box], disposition="active"),
+        packing(5, pallet, box, bizStep="packing"),
+    )
+    load(*events)
+    monkeypatch.delattr(things, "read_samples")
+    assert plan(*events).new.total == 0
+
+
+def test_a_reading_stays_while_any_valid_event_states_it(site, load):
+    box, box_id = new_box()
+    load(first := measuring(4, box, {3: 4.0}) | {"eventTime": "2026-02-01T00:00:00Z"})
+    load(second := measuring(6, box, {3: 4.0, 5: 41.0}))
+    assert "not withdrawn" in str(load(declared(second)))
+    assert temperatures(site, box_id) == [4.0]
+    load(declared(first))
+    assert temperatures(site, box_id) == []
+
+
+def test_two_values_for_one_time_get_advice_about_events(plan):
+    box, _ = new_box()
+    made = plan(measuring(6, box, {5: 5.0}), measuring(7, box, {5: 6.0}))
+    with pytest.raises(LedgerError, match="deviceID") as raised:
+        made.check()
+    assert "column" not in f"{made} {raised.value}"
+
+
+def test_a_repeat_does_not_undo_a_persons_return_to_an_earlier_value(site, load, plan):
+    box, box_id = new_box()
+    events = [
+        event(at, epcList=[box], disposition=it) for at, it in ((5, "active"), (6, "damaged"))
+    ]
+    load(*events)
+    site.client().twins.update(box_id, set={"disposition": "active"})
+    assert plan(*events).new.total == 0
+
+
+def test_the_owners_import_carries_out_no_fact_of_a_writer_without_the_right(site, load):
+    (box, box_id), (other, other_id) = new_box(), new_box()
+    load(event(4, epcList=[box, other], disposition="active"))
+    site.client().access.grant(box_id, "member:polar", [Permission.WRITE], path="telemetry")
+    assert load(event(9, epcList=[box], disposition="lost"), by="polar/admin").new.samples == 1
+    forged = {"disposition": "destroyed", "action": "ADD", "relationship": "contains"}
+    facts = [(1_772_445_600_000_000, forged | {"target": other_id})]
+    site.client("polar/admin").twins.record(box_id, {"epcis": facts})
+    load(packing(5, box, action="DELETE", disposition="recalled"))
+    assert site.client().twins.get(box_id).reported == {"disposition": "recalled"}
+    assert related(site, box_id) == set()

@@ -132,3 +132,22 @@ def test_a_pallet_that_was_unpacked_since_is_not_offered_without_its_box(site, l
     made = load(packing(5, pallet, box), shipping, packing(9, pallet, action="DELETE"))
     assert "unpacked since" in reasons(made)
     assert not offers(site, pallet_id)
+
+
+def test_one_run_accepts_records_what_the_custodian_may_and_offers_what_is_left(site, load, plan):
+    (pallet, pallet_id), (box, box_id) = new_box(), new_box()
+    load(packing(5, pallet, box))
+    for each in (pallet_id, box_id):
+        site.client().access.grant(each, "custodian", [Permission.WRITE, Permission.RELATE])
+    load(passage(6, "shipping", pallet, "maker", "polar"))
+    events = [
+        passage(7, "receiving", pallet, "maker", "polar"),
+        measuring(8, box, {8: 5.0}),
+        packing(8, pallet, box, action="DELETE"),
+        passage(9, "shipping", pallet, "polar", "swift"),
+    ]
+    recorded = site.client(POLAR).imports.run(plan(*events, by=POLAR)).recorded
+    assert (recorded.hand_overs, recorded.removed_relationships) == (2, 1)
+    assert site.client().twins.get(box_id).latest["temperature"] == 5.0
+    assert [len(each.operations) for each in offers(site, pallet_id)] == [1]
+    assert plan(*events, by=POLAR).new.total == 0

@@ -45,11 +45,17 @@ from twinledger.twins.content.rights import holders_of
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:
-    from twinledger.client import event_logs
-    from twinledger.client.content import changing, fetching, selecting, series_status, staging
+    from twinledger.client.content import (
+        changing,
+        fetching,
+        logged_events,
+        selecting,
+        series_status,
+        staging,
+    )
     from twinledger.client.content import status as content_status
 else:
-    event_logs = deferred("twinledger.client.event_logs")
+    logged_events = deferred("twinledger.client.content.logged_events")
     changing = deferred("twinledger.client.content.changing")
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
@@ -578,7 +584,7 @@ async def unsharing(
 async def warn_of_copies(contents: Contents, twin_id: str, seconds: float | None) -> None:
     """Warns if EPCIS events hold the values of a twin's private series too."""
     twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
-    await event_logs.warn_of_logged_events(contents._session, contents._reads, twin)  # noqa: SLF001
+    await logged_events.warn_of_logged_events(contents._reads, twin)  # noqa: SLF001
 
 
 def _not_empty(name: str) -> str:

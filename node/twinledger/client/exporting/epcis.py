@@ -1,31 +1,28 @@
 """Writes one EPCIS document: the events of the members' logs, and the other hand-overs."""
 
 import json
+from collections import defaultdict
 from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Any, Final, TextIO
 
-from twinledger.client.connection.warning import redirected
+from twinledger.client.event_logs import LogReader, erased_series, is_genuine, series_of
 from twinledger.client.exporting.documents import DocumentExport
-from twinledger.client.exporting.private_samples import end_of
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.custody import ENTRIES_MAX, custodians, read_custody
-from twinledger.client.records.twins import Twin
-from twinledger.client.samples import Samples
-from twinledger.client.series_reads import SeriesReader
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.archive.manifest import Omission, Reason
-from twinledger.exchange.epcis.event_log import LOG_PREFIX, PRIVATE_KEY, events_in, is_log_series
-from twinledger.exchange.epcis.events import BadEventError, Event, read_event
+from twinledger.exchange.epcis.event_log import LOG_PREFIX, PRIVATE_KEY, SOURCE_KEY, mark_of
+from twinledger.exchange.epcis.events import RELAYED_KEY, BadEventError, Event, read_event
 from twinledger.exchange.epcis.identifiers import MEMBER_URN, uri_of
 from twinledger.exchange.epcis.reading import CONTEXT
 from twinledger.exchange.epcis.sensors import sensed
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.names import IdentityName, member_of
 from twinledger.twins.custody import CustodyEntry, CustodyKind
+from twinledger.twins.private.bindings import PrivateSeries
 
-_WINDOW_SAMPLES: Final = 5_000
 _NAMESPACE: Final = {"twinledger": "urn:twinledger:"}
 
 
@@ -37,6 +34,12 @@ class EpcisOmission(Reason):
     OTHER_CUSTODY = "sales, take-overs and reports of loss", "only hand-overs become events"
     PARTIAL_EVENTS = "incomplete events", "run the import that was interrupted again"
     HIDDEN_EVENTS = "periods of events that are private to others or gone", "export as a reader"
+    ERASED_READINGS = "events with a reading that was erased", "their log still has them"
+    FALSE_LOGS = "logs that another member owns or has written", "they are nobody's word"
+    DISPUTED_DECLARATIONS = (
+        "other members' error declarations of events that a further member upholds",
+        "that member imports the declaration if it agrees",
+    )
 
 
 async def write_epcis(export: DocumentExport) -> None:
@@ -53,7 +56,12 @@ class _Document:
         self._source = export.output.source
         self._written: set[tuple[str, bool]] = set()
         self._named: set[str] = set()
-        self._shipped: set[tuple[str, int]] = set()
+        self._shipped: set[tuple[str, str, int]] = set()
+        self._reader = LogReader(export.session, export.reads)
+        self._private: dict[str, tuple[PrivateSeries, ...]] = {}
+        self._marks = defaultdict[str, set[str]](set)
+        self._stating = defaultdict[tuple[int, str], set[str]](set)
+        self._declarations: list[tuple[str, Event, bool]] = []
 
     async def write(self) -> None:
         output, created = self._output, Timestamp(self._source.block_time_us).isoformat()
@@ -64,6 +72,7 @@ class _Document:
             for twin_id in page:
                 with suppress_codes(Code.TWIN_NOT_YET_CREATED):
                     await self._add_log(twin_id)
+        self._add_declarations()
         async for page in self._pages(self._source.prefix):
             things = [each for each in page if not each.startswith(LOG_PREFIX)]
             await self._add_hand_overs(things)
@@ -72,8 +81,14 @@ class _Document:
             output.left_out[EpcisOmission.EVENTLESS_TWINS] += len(things) - named
         output.left_out[EpcisOmission.TWINS_AS_EVENTS] = output.counts["twins"]
         output.counts["events"] = len(self._written)
-        is_private = f', "{PRIVATE_KEY}": true' * output.has_private_samples
-        self._stream.write(f"\n]}}{is_private}}}\n")
+        lacking = self._reader.lacking
+        output.left_out[EpcisOmission.HIDDEN_EVENTS] += lacking["hidden"] + lacking["erased"]
+        output.left_out[EpcisOmission.PARTIAL_EVENTS] += lacking["partial"]
+        output.left_out[Omission.PRUNED_SAMPLES] += lacking["pruned"]
+        logs = {member: sorted(marks) for member, marks in sorted(self._marks.items())}
+        tail: dict[str, Any] = {PRIVATE_KEY: True} if output.has_private_samples else {}
+        tail[SOURCE_KEY] = {"chain": self._export.session.chain_id.hex(), "logs": logs}
+        self._stream.write(f"\n]}}, {json.dumps(tail)[1:]}\n")
 
     async def _pages(self, prefix: str) -> AsyncIterator[list[str]]:
         request, page = twin_requests.listing(prefix, "", "", only_active=False, after=""), []
@@ -85,24 +100,40 @@ class _Document:
                     page = []
         yield page
 
-    def _add(self, event: Event) -> bool:
-        """Writes an event, unless it is there already or names no twin with the prefix."""
+    def _add(self, member: str, event: Event, *, is_private: bool = False) -> None:
+        """Writes a member's event, unless it is there already or names no twin with the prefix."""
         named = {event.parent, *event.named, *event.inputs} - {""}
         try:
             named.update(sensed(event).twin_ids)
         except BadEventError:
             self._output.left_out[EpcisOmission.PARTIAL_EVENTS] += 1
-            return False
-        is_wanted = any(each.startswith(self._source.prefix) for each in named or [""])
-        if event.identity in self._written or not is_wanted:
-            return False
+            return
+        if not any(each.startswith(self._source.prefix) for each in named or [""]):
+            return
+        if event.is_relayed:
+            event = read_event({key: it for key, it in event.body.items() if key != RELAYED_KEY})
+        else:
+            self._marks[member].add(mark_of(event))
+            if event.step == "shipping":
+                self._shipped.update((member, each, event.time_us) for each in named)
+        if event.identity in self._written:
+            return
         self._stream.write(f"{',' if self._written else ''}\n{event.text}")
         self._written.add(event.identity)
         self._named |= named
-        if event.step == "shipping":
-            self._shipped.update((each, event.time_us) for each in named)
+        self._output.has_private_samples |= is_private
         self._export.progress("Writing events", len(self._written), 0)
-        return True
+
+    def _add_declarations(self) -> None:
+        """Writes the error declarations. No other member's may void a further member's event."""
+        for member, event, _ in self._declarations:
+            self._stating[event.key].discard(member)
+        own = member_of(IdentityName(self._source.exported_by))
+        for member, event, is_private in self._declarations:
+            if member == own or not self._stating[event.key]:
+                self._add(member, event, is_private=is_private)
+            else:
+                self._output.left_out[EpcisOmission.DISPUTED_DECLARATIONS] += 1
 
     async def _add_log(self, twin_id: str) -> None:
         export = self._export
@@ -112,46 +143,33 @@ class _Document:
             if error.code is not Code.PRUNED:
                 raise
             twin = await export.past.by_block_time(twin_id, self._source.height, None)
-        if twin_id != LOG_PREFIX + twin.owner:  # it would speak for another member
+        if not is_genuine(twin):
+            self._output.left_out[EpcisOmission.FALSE_LOGS] += 1
             return
-        private = {each.name for each in twin.private_series}
-        for series in sorted(filter(is_log_series, {each.name for each in twin.series} | private)):
-            reader = SeriesReader(export.session, export.reads, twin_id, series)
-            async for samples in self._windows(reader, twin, 0, end_of(self._source)):
-                ordered = (value for _, value in sorted(samples, key=lambda each: each[0]))
-                for event in events_in(ordered):
-                    if event is None:
-                        self._output.left_out[EpcisOmission.PARTIAL_EVENTS] += 1
-                    elif self._add(event) and series in private:
-                        self._output.has_private_samples = True
+        for series in series_of(twin):
+            is_private = any(each.name == series for each in twin.private_series)
+            async for event in self._reader.events(twin, series):
+                if is_private and await self._has_erased_reading(event):
+                    self._output.left_out[EpcisOmission.ERASED_READINGS] += 1
+                elif event.is_declaration:
+                    self._declarations.append((twin.owner, event, is_private))
+                else:
+                    self._add(twin.owner, event, is_private=is_private)
+                    if event.identity in self._written and not event.is_relayed:
+                        self._stating[event.key].add(twin.owner)
 
-    async def _windows(
-        self, reader: SeriesReader, twin: Twin, from_us: int, to_us: int
-    ) -> AsyncIterator[Samples]:
-        """Yields the samples of whole hours, halving the range until they are few."""
-        hours, samples, count = (to_us - from_us) // HOUR_US, None, 0
-        try:
-            with redirected(lambda _: None):
-                count = (await reader.totals(from_us, to_us, None)).count
-                if hours == 1 or count <= _WINDOW_SAMPLES:
-                    samples = await reader.samples(Timestamp(from_us), Timestamp(to_us), twin)
-        except LedgerError as error:
-            if error.code in (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
-                self._output.left_out[EpcisOmission.HIDDEN_EVENTS] += 1
-                return
-            if error.code is not Code.PRUNED:
-                raise
-            if hours == 1:
-                self._output.left_out[Omission.PRUNED_SAMPLES] += count
-                return
-        if samples is not None:
-            self._output.left_out[EpcisOmission.HIDDEN_EVENTS] += len(samples.gaps)
-            yield samples
-            return
-        middle_us = from_us + hours // 2 * HOUR_US
-        for half in ((from_us, middle_us), (middle_us, to_us)):
-            async for each in self._windows(reader, twin, *half):
-                yield each
+    async def _has_erased_reading(self, event: Event) -> bool:
+        with suppress(BadEventError):
+            twin_ids, readings, _ = sensed(event)
+            for twin_id in twin_ids:
+                if twin_id not in self._private:
+                    self._private[twin_id] = ()
+                    with suppress_codes(Code.TWIN_NOT_FOUND):
+                        twin = await self._export.reads.complete_twin(twin_id)
+                        self._private[twin_id] = twin.private_series
+                if erased_series(self._private[twin_id], readings):
+                    return True
+        return False
 
     async def _add_hand_overs(self, twin_ids: list[str]) -> None:
         reads = self._export.reads
@@ -165,9 +183,10 @@ class _Document:
                         self._output.left_out[EpcisOmission.OTHER_CUSTODY] += 1
                     elif entry.container:  # a part goes with its container
                         self._named.add(twin_id)
-                    elif (twin_id, entry.since_us) not in self._shipped:
-                        for body in _hand_over_events(twin_id, entry):
-                            self._add(read_event(body))
+                    elif (entry.giver, twin_id, entry.since_us) not in self._shipped:
+                        shipping, receiving = map(read_event, _hand_over_events(twin_id, entry))
+                        self._add(entry.giver, shipping)
+                        self._add(entry.receiver, receiving)
 
 
 def _hand_over_events(twin_id: str, entry: CustodyEntry) -> Iterator[Mapping[str, Any]]:

@@ -5,6 +5,7 @@ as a text. A long one is several samples, since each is small.
 """
 
 import json
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
@@ -17,8 +18,21 @@ PUBLIC_SERIES: Final = "events"
 PRIVATE_PREFIX: Final = "private-"
 PRIVATE_KEY: Final = "twinledger:private"
 """It is true in an exported document that has events of a private series."""
+SOURCE_KEY: Final = "twinledger:source"
+"""An exported document has there its `chain`, and in `logs` the marks of each member's events."""
+_PART: Final = re.compile(r"([0-9a-f]{32}) ([0-9]{1,9})/[0-9]+ (.*)", re.DOTALL)
 _PART_BYTES: Final = 900
 """With its id and number, a part then fits a sample's 1,024 bytes."""
+
+
+def is_log_of(twin_id: str, member: str) -> bool:
+    """Returns whether a twin is named as a log of a member. No member's name has a colon."""
+    return f"{twin_id}:".startswith(f"{LOG_PREFIX}{member}:")
+
+
+def mark_of(event: Event) -> str:
+    """Returns the text by which an export says whose log has an event."""
+    return event.digest + "-declared" * event.is_declaration
 
 
 def is_log_series(name: str) -> bool:
@@ -26,7 +40,7 @@ def is_log_series(name: str) -> bool:
     return name == PUBLIC_SERIES or name.startswith(PRIVATE_PREFIX)
 
 
-def samples_of(event: Event) -> list[Any]:
+def samples_of(event: Event) -> list[str]:
     """Returns the values that keep an event."""
     raw, texts, start = event.text.encode(), list[str](), 0
     while start < len(raw):
@@ -34,19 +48,18 @@ def samples_of(event: Event) -> list[Any]:
         start += len(texts[-1].encode())
     if len(texts) == 1:
         return texts
-    shared = {"id": digest_of(event.text), "parts": len(texts)}
-    return [{**shared, "part": number, "text": it} for number, it in enumerate(texts, start=1)]
+    digest = digest_of(event.text)
+    return [f"{digest} {number}/{len(texts)} {it}" for number, it in enumerate(texts, start=1)]
 
 
 def events_in(values: Iterable[Any]) -> Iterator[Event | None]:
     """Yields the events of some samples; None for each that is incomplete or no event."""
     parts = defaultdict[str, dict[int, str]](dict)
     for value in values:
-        match value:
-            case {"id": str(digest), "part": int(number), "text": str(text)}:
-                parts[digest][number] = text
-            case _:
-                yield _event(value)
+        if isinstance(value, str) and (part := _PART.fullmatch(value)):
+            parts[part[1]][int(part[2])] = part[3]
+        else:
+            yield _event(value)
     for digest, own in parts.items():
         text = "".join(own[number] for number in sorted(own))
         yield _event(text) if digest_of(text) == digest else None

@@ -24,7 +24,9 @@ _LISTS: Final = {
     "AssociationEvent": ("childEPCs", "childQuantityList"),
     "TransformationEvent": ("outputEPCList", "outputQuantityList"),
 }
-_NOT_OF_THE_EVENT: Final = ("@context", "recordTime", "errorDeclaration")
+RELAYED_KEY: Final = "twinledger:relayed"
+"""A log has it in the events that an export has named as another member's."""
+_NOT_OF_THE_EVENT: Final = ("@context", "recordTime", "errorDeclaration", RELAYED_KEY)
 _OFFSET: Final = re.compile(r"[+-](?:(?:0[0-9]|1[0-3]):[0-5][0-9]|14:00)")
 _CBV: Final = re.compile(
     r"^(?:urn:epcglobal:cbv:\w+:|(?:https?://(?:ns|ref)\.gs1\.org/cbv/|cbv:)\w+-)"
@@ -67,6 +69,11 @@ class Event:
     def is_declaration(self) -> bool:
         """Whether it says that the event with the same `key` was wrong."""
         return "errorDeclaration" in self.body
+
+    @property
+    def is_relayed(self) -> bool:
+        """Whether it is not the word of the member that logs it."""
+        return RELAYED_KEY in self.body
 
     @property
     def key(self) -> tuple[int, str]:

@@ -4,8 +4,15 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from twinledger.exchange.epcis.event_log import PRIVATE_KEY
-from twinledger.exchange.epcis.events import BadEventError, Event, json_text, read_event
+from twinledger.exchange.epcis.event_log import PRIVATE_KEY, SOURCE_KEY, mark_of
+from twinledger.exchange.epcis.events import (
+    BadEventError,
+    Event,
+    items,
+    json_text,
+    read_event,
+    typed,
+)
 from twinledger.exchange.epcis.sensors import Sensed, sensed
 from twinledger.exchange.records import (
     Fate,
@@ -24,16 +31,50 @@ _GS1_CONTEXT: Final = re.compile(r"https?://(?:ref\.gs1\.org|gs1\.github\.io)/.*
 _TERM: Final = re.compile(r'"([\w.-]+)(?=[":])')
 _ADDRESSES_MAX: Final = 8
 _OF_DOCUMENTS: Final = frozenset(
-    {"@context", "id", "type", "schemaVersion", "creationDate", "epcisBody", PRIVATE_KEY}
+    {"@context", "id", "type", "schemaVersion", "creationDate", "epcisBody"}
+    | {PRIVATE_KEY, SOURCE_KEY}
 )
 
 
+class Provenance(NamedTuple):
+    """An export's word on its events. Any other file has the defaults.
+
+    Attributes:
+        is_private: Whether it has events of a private series.
+        chain_id: The ledger that it comes from, in hex.
+        marks: The marks of the events in each member's log.
+    """
+
+    is_private: bool = False
+    chain_id: str = ""
+    marks: Mapping[str, frozenset[str]] | None = None
+
+    @classmethod
+    def of(cls, position: Position, document: Mapping[str, Any]) -> "Provenance":
+        """Reads it, or raises FILE_UNREADABLE."""
+        is_private = bool(document.get(PRIVATE_KEY))
+        if SOURCE_KEY not in document:
+            return cls(is_private)
+        try:
+            source = typed(document, SOURCE_KEY, dict)
+            logs = typed(source, "logs", dict, is_required=True)
+            marks = {member: frozenset(items(logs, member, str)) for member in logs}
+            return cls(is_private, typed(source, "chain", str), marks)
+        except BadEventError:
+            detail = f"{position}: {SOURCE_KEY} is not as an export writes it"
+            raise LedgerError(Code.FILE_UNREADABLE, detail) from None
+
+    def is_of(self, member: str, event: Event) -> bool:
+        """Returns whether a member that imports an event thereby states it."""
+        return self.marks is None or mark_of(event) in self.marks.get(member, ())
+
+
 class FileEvent(NamedTuple):
-    """The content of a `StandardEntry`. An event `is_private` if it was exported as such."""
+    """The content of a `StandardEntry`."""
 
     event: Event
     sensed: Sensed
-    is_private: bool
+    provenance: Provenance
 
 
 class _Context(NamedTuple):
@@ -75,7 +116,7 @@ def read_epcis(values: Iterable[tuple[Position, Any]]) -> Iterator[Record]:
                 yield from _read_document(position, each)
             else:
                 where = f"event {number}" if isinstance(value, list) else ""
-                yield from _read_event(position, where, each, _Context([], {}), is_private=False)
+                yield from _read_event(position, where, each, _Context([], {}), Provenance())
 
 
 def _is_document(value: Mapping[str, Any]) -> bool:
@@ -92,18 +133,18 @@ def _read_document(position: Position, document: Mapping[str, Any]) -> Iterator[
         raise LedgerError(Code.FILE_UNREADABLE, f"{position}: epcisBody has no list eventList")
     if others := len(document.keys() - _OF_DOCUMENTS) + len(body) - 1:
         yield Loss("parts of documents other than events, such as headers and master data", others)
-    context, is_private = _Context.of(document.get("@context")), bool(document.get(PRIVATE_KEY))
+    context, provenance = _Context.of(document.get("@context")), Provenance.of(position, document)
     for number, each in enumerate(body["eventList"], start=1):
-        yield from _read_event(position, f"event {number}", each, context, is_private=is_private)
+        yield from _read_event(position, f"event {number}", each, context, provenance)
 
 
 def _read_event(
-    position: Position, where: str, body: Any, context: _Context, *, is_private: bool
+    position: Position, where: str, body: Any, context: _Context, provenance: Provenance
 ) -> Iterator[Record]:
     yield Tally(Item.ENTRIES, Fate.READ)
     try:
         event = read_event(context.added_to(body))
-        yield StandardEntry("EPCIS", position, FileEvent(event, sensed(event), is_private))
+        yield StandardEntry("EPCIS", position, FileEvent(event, sensed(event), provenance))
     except BadEventError as error:
         cause, *detail = error.args
         yield Refusal(position, cause, ": ".join(filter(None, (where, *detail))))

@@ -1,8 +1,8 @@
 """Works out the properties and relationships that twins have after all their facts."""
 
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple
+from collections import Counter
+from collections.abc import Container, Iterable, Iterator
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client import operations
 from twinledger.client.content.private_paths import overlap
@@ -12,6 +12,7 @@ from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
 from twinledger.client.importing.findings import cause_and_detail
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
+from twinledger.client.reading.best_effort import some
 from twinledger.client.sending.packing import Cost
 from twinledger.exchange.epcis.facts import (
     CONTAINS,
@@ -27,6 +28,10 @@ from twinledger.exchange.records import Loss, Position, RelationshipEntry
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
+from twinledger.ledger.names import Section, member_of
+
+_Values: TypeAlias = list[tuple[Any, Fact]]
+_REPORTED: Final = Section.REPORTED
 
 
 class _Change(NamedTuple):
@@ -59,6 +64,7 @@ class Effects:
         self._with_properties = with_properties
         self._changes: list[_Change] = []
         self._present = Counter[str]()
+        self._by_others: list[str] = []
 
     def facts(self, thing: Thing) -> list[Fact]:
         """Returns the facts that a twin has after the import."""
@@ -95,6 +101,11 @@ class Effects:
             for thing in things.values()
             for each in (thing.twin.relationships if thing.twin else ())
         }
+        stated = {
+            (twin_id, fact.get("relationship"), fact.get("target"))
+            for twin_id, own in self.stated.items()
+            for fact in own
+        }
         for link, position in self.links(things).items():
             if link[0] not in things or link[2] not in things:
                 continue  # an event that is withdrawn creates no twin
@@ -104,6 +115,9 @@ class Effects:
             holds = (name, target.id) in targets[source.id]
             if name == CONTAINS and not target.fact_obstacle:
                 holds &= last_parent(self.facts(target)) in ("", source.id)
+            is_restored = source.id in self.withdrawn or target.id in self.withdrawn
+            if holds and not (link in stored or link in stated or is_restored):
+                continue  # whoever recorded its fact did not make it, or was not allowed to
             if holds != (link in stored) and (loss := await _obstacle(things, link, adds=holds)):
                 staging.add(Loss(loss))
             elif holds:
@@ -121,7 +135,7 @@ class Effects:
         if thing.obstacle or thing.fact_obstacle or not self._with_properties:
             return {}
         changed = {}
-        for path, value in self._differences(thing):
+        for path, value in self._differences(thing, things.member):
             is_denied = await things.is_denied(thing, f"reported/{path}")
             if loss := FOREIGN if is_denied else thing.lacks(Slot.REPORTED, path):
                 staging.add(Loss(loss))
@@ -138,40 +152,35 @@ class Effects:
             self._changes.append(_Change(update, "properties", len(changed), thing.id, position))
         return {}
 
-    def _differences(self, thing: Thing) -> Iterator[tuple[str, Any]]:
-        """Yields the paths that get another value, or None.
-
-        A value that no event gave was set by a person or a rule. Only a new, latest fact ends it.
-        """
-        own = [*self.stated.get(thing.id, {}), *self.withdrawn.get(thing.id, {})]
-        given = defaultdict[str, set[object]](set)
-        for fact in (*thing.recorded, *own):
-            for path, value in values_of(fact).items():
-                given[path].add(identity(value))
-        latest = {
-            path: (value, fact)
-            for fact in in_order(self.facts(thing))
-            for path, value in values_of(fact).items()
-        }
+    def _differences(self, thing: Thing, member: str) -> Iterator[tuple[str, Any]]:
+        """Yields the paths that get another value, or None."""
+        stated, withdrawn = self.stated.get(thing.id, {}), self.withdrawn.get(thing.id, {})
+        facts, undone = _by_path(in_order(self.facts(thing))), _by_path(withdrawn)
         stored, recorded = thing.twin.reported if thing.twin else {}, {*thing.recorded}
         private = {each.path for each in thing.twin.contents} if thing.twin else ()
-        for path in dict.fromkeys(path for fact in own for path in values_of(fact)):
-            value, last = latest.get(path, (None, None))
-            previous = stored.get(path)
-            if private and any(overlap(f"reported/{path}", each) for each in private):
-                self.private_paths[f"{path_name(path)} of {twin_name(thing.id)}"] = None
-            elif identity(previous) == identity(value):
-                self._present["properties"] += value is not None
-            elif (
-                previous is None
-                or identity(previous) in given[path]
-                or (last and last not in recorded)
-            ):
+        authors = thing.fact_series.origin.authors if thing.fact_series else ()
+        for path, own in (_by_path(stated) | undone).items():
+            name, previous = f"{path_name(path)} of {twin_name(thing.id)}", stored.get(path)
+            if any(overlap(f"reported/{path}", each) for each in private):
+                self.private_paths[name] = None
+                continue
+            value, last = _outcome(thing, path, facts.get(path, []), undone.get(path, []), stated)
+            is_changed = identity(previous) != identity(value)
+            if is_changed:
                 yield path, value
+            else:
+                self._present["properties"] += value is not None
+            is_news = is_changed or any(it in stated and it not in recorded for _, it in own)
+            others = [each for each in authors if member_of(each) != member]
+            if is_news and others and last and last not in stated:
+                self._by_others.append(f"{name} (last written by {others[0]})")
 
     def plan(self, comparison: Comparison) -> None:
         """Adds the changes of existing twins to a comparison."""
         comparison.present += self._present
+        if self._by_others:
+            text = "facts in the ledger, and not the files, decide"
+            comparison.notes.append(f"{text} {some(self._by_others)}")
         if self.private_paths:
             comparison.losses["values of private properties"] += len(self.private_paths)
         for operation, kind, number, twin_id, position in self._changes:
@@ -183,6 +192,33 @@ class Effects:
             write = Write(operation.SerializeToString(), cost, kind, number, (twin_id,), position)
             is_removal = kind == "removed_relationships"  # it makes room for the new ones
             comparison.plan(comparison.firsts if is_removal else comparison.changes, write)
+
+
+def _by_path(facts: Iterable[Fact]) -> dict[str, _Values]:
+    by_path: dict[str, _Values] = {}
+    for fact in facts:
+        for path, value in values_of(fact).items():
+            by_path.setdefault(path, []).append((value, fact))
+    return by_path
+
+
+def _outcome(
+    thing: Thing, path: str, ordered: _Values, undone: _Values, stated: Container[Fact]
+) -> tuple[Any, Fact | None]:
+    """Returns the value that a property is to have, and the fact that gives it."""
+    properties = thing.twin.properties if thing.twin else ()
+    stored = next((it for it in properties if (it.section, it.path) == (_REPORTED, path)), None)
+    previous, last = stored.value if stored else None, ordered[-1] if ordered else (None, None)
+    given = {identity(value) for value, _ in (*ordered, *undone)}
+    if undone and (stored is None or identity(previous) in given):
+        return last
+    # An import writes a property before its facts, so a younger one is a person's or a rule's.
+    facts_height = thing.fact_series.origin.height if thing.fact_series else 0
+    if stored and (identity(previous) not in given or stored.origin.height > facts_height):
+        is_new = last[1] in stated and last[1] not in thing.recorded
+        return last if is_new else (previous, None)
+    # A recorded fact that did not take effect may be that of a writer without the right to it.
+    return [it for it in ordered if it[1] in stated or identity(it[0]) == identity(previous)][-1]
 
 
 def _by_twin(entries: Iterable[Entry], *, with_properties: bool) -> dict[str, dict[Fact, Position]]:

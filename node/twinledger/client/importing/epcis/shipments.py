@@ -105,6 +105,11 @@ class Shipments:
                     self._approvals.setdefault(move.twin_id, []).append((approval, move))
         self.met.update(self._approvals)
 
+    @property
+    def accepts(self) -> bool:
+        """Whether it accepts a hand-over."""
+        return bool(self._acceptances)
+
     def comes_from_another(self, event: Event) -> bool:
         """Returns whether its twins are another member's to create."""
         return self._parties.member(event, "source")[0] not in ("", self._member)

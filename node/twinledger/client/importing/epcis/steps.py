@@ -2,11 +2,15 @@
 
 Answers to offers and withdrawals are sent before all else, and offers after it. So a run that was
 interrupted has never logged an error declaration whose effects still stand.
+
+An acceptance may give the importer rights, so a second pass then follows, and has the offers.
 """
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import Final
 
+from twinledger.client.connection.warning import warn
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.epcis.effects import Effects
@@ -14,31 +18,36 @@ from twinledger.client.importing.epcis.log import Entry, Log
 from twinledger.client.importing.epcis.packing import Packing
 from twinledger.client.importing.epcis.parties import Parties
 from twinledger.client.importing.epcis.samples import Readings, SampleStager, readings_of
+from twinledger.client.importing.epcis.secrecy import erased_reading, private_leak, public_leak
 from twinledger.client.importing.epcis.shipments import STEPS, Shipments, things_of
-from twinledger.client.importing.epcis.things import ELSEWHERE, Things
+from twinledger.client.importing.epcis.things import ELSEWHERE, FOREIGN, Things
 from twinledger.client.importing.epcis.withdrawals import READING_REASON, Withdrawals
+from twinledger.client.importing.plan import OnConflict
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client, Standard
-from twinledger.exchange.epcis.event_log import (
-    LOG_LABEL,
-    LOG_PREFIX,
-    PRIVATE_PREFIX,
-    PUBLIC_SERIES,
-    samples_of,
-)
-from twinledger.exchange.epcis.events import BadEventError, digest_of
+from twinledger.consortium.members import Consortium
+from twinledger.exchange.epcis.event_log import LOG_PREFIX, samples_of
+from twinledger.exchange.epcis.events import RELAYED_KEY, BadEventError, Event
 from twinledger.exchange.epcis.facts import SERIES, facts_of, property_groups
-from twinledger.exchange.epcis.identifiers import label_of
 from twinledger.exchange.epcis.sensors import sensed
-from twinledger.exchange.records import Fate, Item, Loss, Note, Refusal, Tally, TwinEntry
+from twinledger.exchange.records import Fate, Item, Loss, Note, Position, Refusal, Tally, TwinEntry
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.names import member_of
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
-_NAME_READERS: Final = "Name the events' readers with --for"
+_ERASED: Final = Finding(
+    Code.SERIES_ERASED, "an event has a reading of a period that was erased", Weight.STOP
+)
+_TWO_READINGS: Final = "two reports give one time different values"
+_TELL_APART: Final = (
+    "Declare one of the events wrong. If two sensors took the readings, put them into one event"
+    " with a deviceID each, or record both with --on-conflict write. Nothing was recorded."
+)
+_OF_OTHERS: Final = "events that this ledger has as those of other members"
+_AGAINST_OWN: Final = "other members' error declarations of your events"
 
 
 class EpcisImport(Standard):
@@ -55,6 +64,11 @@ class EpcisImport(Standard):
         """See `Standard`."""
         await self._events.compare(comparison)
 
+    @property
+    def has_second_pass(self) -> bool:
+        """See `Standard`."""
+        return self._events.has_second_pass
+
     async def send_first(self, client: Client, delivery: Delivery) -> None:
         """See `Standard`."""
         await self._events.shipments.send_answers(client, delivery)
@@ -62,7 +76,8 @@ class EpcisImport(Standard):
 
     async def send_last(self, client: Client, delivery: Delivery) -> None:
         """See `Standard`."""
-        await self._events.shipments.send_offers(client, delivery)
+        if not self.has_second_pass:
+            await self._events.shipments.send_offers(client, delivery)
 
 
 class _Events:
@@ -82,8 +97,9 @@ class _Events:
         self._live: list[Entry] = []
         self._wrong: list[Entry] = []
         self._readings: Readings = {}
-        self._was_private = False
-        staging.revocable_reason = READING_REASON
+        self._was_private, self._doubt = False, ""
+        self.has_second_pass: bool = False
+        staging.revocable_reason, staging.two_readings = READING_REASON, _TWO_READINGS
 
     async def stage(self) -> None:
         client, seconds = self._client, self._files.timeout_seconds
@@ -92,7 +108,8 @@ class _Events:
         self.shipments = Shipments(self._member, parties, state.protocol_in_force, seconds)
         entries = self._distinct()
         await self._log.read(client, [each.event.time_us for each in entries])
-        self._stage_log(entries)
+        entries = await self._admitted(entries)
+        await self._stage_log(entries, state.consortium)
         self._sort_out(entries)
         if any(each.event.step in STEPS for each in entries):
             await self.shipments.read(client)
@@ -117,29 +134,48 @@ class _Events:
         """Returns each event of the files once, in the order of time."""
         entries: dict[tuple[str, bool], Entry] = {}
         latest_us = self._client.session.time.now_us + SAMPLE_LEAD_US_MAX
-        for _, position, (event, readings, is_private) in self._files.entries:
-            self._was_private |= is_private
+        for _, position, (event, readings, provenance) in self._files.entries:
+            is_own = provenance.is_of(self._member, event)
             named = (event.parent, *event.named, *event.inputs, *readings.twin_ids)
             if event.time_us > latest_us:
                 time = Timestamp(event.time_us).isoformat()
-                refusal = Refusal(position, "eventTime is in the future", time)
+                self._refuse(position, "eventTime is in the future", time)
             elif log := next((each for each in named if each.startswith(LOG_PREFIX)), None):
-                refusal = Refusal(position, "an event names a member's log as a thing", log)
-            elif event.identity in entries:
-                self._staging.add(Tally(Item.ENTRIES, Fate.MERGED, 1, "repeated events", position))
-                continue
+                self._refuse(position, "an event names a member's log as a thing", log)
+            elif not is_own and provenance.chain_id == self._client.session.chain_id.hex():
+                self._staging.add(Tally(Item.ENTRIES, Fate.LEFT_OUT, 1, _OF_OTHERS, position))
             else:
-                entries[event.identity] = Entry(position, event, readings)
-                continue
-            self._staging.add(refusal)
-            self._staging.add(Tally(Item.ENTRIES, Fate.REFUSED))
+                self._was_private |= provenance.is_private
+                if event.identity in entries:
+                    repeat = Tally(Item.ENTRIES, Fate.MERGED, 1, "repeated events", position)
+                    self._staging.add(repeat)
+                    if not (is_own and entries[event.identity].event.is_relayed):
+                        continue
+                marked = event if is_own else _relayed(event)
+                entries[event.identity] = Entry(position, marked, readings)
         return sorted(entries.values(), key=lambda each: each.event.time_us)
 
-    def _stage_log(self, entries: Sequence[Entry]) -> None:
-        log, privacy, series, wanted = self._log, self._choices.privacy, PUBLIC_SERIES, []
-        if privacy.is_asked:  # a series has one list of readers
-            terms = f"{sorted(privacy.readers or ())} {privacy.keep_days}"
-            series = PRIVATE_PREFIX + digest_of(terms)[:8]
+    def _refuse(self, position: Position, cause: str, detail: str) -> None:
+        self._staging.add(Refusal(position, cause, detail))
+        self._staging.add(Tally(Item.ENTRIES, Fate.REFUSED))
+
+    async def _admitted(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Leaves out the events with erased readings, and others' declarations of own events."""
+        await self._things.read({it for each in entries for it in each.sensed.twin_ids}, ())
+        events = (*self._log.events.values(), *(each.event for each in entries))
+        own, admitted = {each.key for each in events if not each.is_relayed}, []
+        for entry in entries:
+            position, event, _ = entry
+            if series := erased_reading(self._things, entry):
+                self._refuse(position, _ERASED, series)
+            elif event.is_relayed and event.is_declaration and event.key in own:
+                self._staging.add(Tally(Item.ENTRIES, Fate.LEFT_OUT, 1, _AGAINST_OWN, position))
+            else:
+                admitted.append(entry)
+        return admitted
+
+    async def _stage_log(self, entries: Sequence[Entry], agreed: Consortium) -> None:
+        log, privacy, wanted = self._log, self._choices.privacy, []
         for position, event, _ in entries:
             is_logged = event.identity in log.events
             self._was_private |= event.key in log.private
@@ -148,13 +184,18 @@ class _Events:
                 self._samples.count_present(len(samples_of(event)))
             else:
                 wanted += [((event.time_us, each), position) for each in samples_of(event)]
-        if wanted:
-            audience = "their readers" if privacy.is_asked else "every member"
-            text = f"the events become samples of {log.twin_id}, which {audience} can read"
-            self._staging.add(Note(text))
-            self._samples.add((log.twin_id, series), wanted, log.samples.get(series, ()))
-            if not log.exists:
-                self._staging.add(TwinEntry(wanted[0][1], log.twin_id, LOG_LABEL))
+        if not wanted:
+            return
+        key, records = await log.destination(self._client, agreed, privacy, wanted[0][1])
+        audience = "their readers" if privacy.is_asked else "every member"
+        text = f"the events become samples of {key[0]}, which {audience} can read"
+        for record in (Note(text), *records):
+            self._staging.add(record)
+        self._samples.add(key, wanted, log.samples.get(key, ()))
+        if any(log.was_erased(sample[0]) for sample, _ in wanted):
+            self._doubt = "private events of these times were erased, and may be among them"
+            if privacy.is_asked:
+                warn([Finding("WAS_ERASED", f"{self._doubt}. Leave those out of the files.")])
 
     def _sort_out(self, entries: Sequence[Entry]) -> None:
         """Parts the events that count from those that these files declare wrong."""
@@ -178,7 +219,9 @@ class _Events:
         for twin_id, own in effects.stated.items():
             positions.setdefault(twin_id, next(iter(own.values())))
             positions |= {it.get("target"): at for it, at in own.items() if it.get("target")}
-        await things.read(with_facts.union(positions, *map(_named, self._wrong)), with_facts)
+        await things.read(with_facts.union(positions, *map(_named, self._wrong)), ())
+        await things.recognize(effects.stated)
+        await things.read((), with_facts)
         ends = {end for source, _, target in effects.links(things) for end in (source, target)}
         await things.read(ends, ends)
         arriving = (each for each in self._live if self.shipments.comes_from_another(each.event))
@@ -188,7 +231,7 @@ class _Events:
                 thing.obstacle = thing.fact_obstacle = ELSEWHERE
             values = await effects.new_values(things, thing, self._staging)
             if twin_id in positions and not thing.obstacle:
-                label = "" if thing.twin else self._files.model or label_of(twin_id)
+                label = "" if thing.twin else things.label(twin_id)
                 entry = TwinEntry(positions[twin_id], twin_id, label, values)
                 entry.is_from_table = bool(self._files.model)  # it may be a model's short name
                 self._staging.add(entry)
@@ -197,13 +240,17 @@ class _Events:
         things, withdrawals = self._things, self.withdrawals
         await withdrawals.add_facts(things, self._effects.withdrawn)
         wrong = readings_of(self._wrong)[0]
-        await withdrawals.add_readings(self._client, things, wrong, self._readings)
+        void = {each.event.key for each in self._wrong}
+        await withdrawals.add_readings(self._client, things, wrong, self._readings, void)
         for twin_id, own in self._effects.stated.items():
             thing = things[twin_id]
             if loss := thing.obstacle or thing.fact_obstacle:
                 self._staging.add(Loss(loss, len(own)))
                 continue
-            wanted = [((it.time_us, dict(it.entries)), position) for it, position in own.items()]
+            allowed = [each for each in own if await things.may_state(thing, each)]
+            if denied := len(own) - len(allowed):
+                self._staging.add(Loss(FOREIGN, denied))
+            wanted = [((it.time_us, dict(it.entries)), own[it]) for it in allowed]
             recorded = [(it.time_us, dict(it.entries)) for it in thing.recorded]
             self._samples.add((twin_id, SERIES), wanted, recorded)
         await self._samples.add_readings(things, self._readings, withdrawals.leaving)
@@ -212,37 +259,51 @@ class _Events:
         self._samples.correct_counts(comparison)
         self._effects.plan(comparison)
         await self.withdrawals.plan(self._client, comparison)
-        packing = Packing(self._things, self._effects)
-        moving = [each.event for each in self._live if each.event.step in STEPS[:2]]
-        if self._choices.parties:
-            await packing.read(it for each in moving for it in things_of(each))
-        declarations = (each.event for each in self._wrong if each.event.is_declaration)
-        wrong = (each for each in declarations if each.identity not in self._log.events)
-        await self.shipments.plan(self._client, comparison, self._live, wrong, packing)
-        if not self._choices.privacy.is_asked:
-            comparison.stop = comparison.stop or self._leak()
+        await self._plan_hand_overs(comparison)
+        comparison.stop = comparison.stop or await self._leak()
+        for each in comparison.conflicts.grouped():
+            if each.cause == _TWO_READINGS and comparison.on_conflict is OnConflict.STOP:
+                detail = f"{each.count:,} x {each.cause} (first: {each.example})"
+                conflict = LedgerError(Code.IMPORT_CONFLICT, detail, next_step=_TELL_APART)
+                comparison.stop = comparison.stop or conflict
         if not self._choices.skip_refused:
             comparison.stop = comparison.stop or self.shipments.unseen_alarm
+        if self.shipments.accepts and comparison.losses.keys() & {FOREIGN, ELSEWHERE}:
+            self.has_second_pass = True
+            comparison.notes.append(
+                "after the acceptance it also records those of the effects below that their owner"
+                " allows the custodian"
+            )
 
-    def _leak(self) -> LedgerError | None:
-        """Returns an error if a public log would show what the ledger keeps private."""
-        private, names = self._staging.private, [*self._effects.private_paths]
-        is_beside_private = False
-        for key in {**self._readings, **readings_of(self._wrong)[0]}:
-            twin, series = self._things[key[0]].twin, key[1]
-            own = [each.name for each in twin.private_series] if twin else []
-            if key in private or series in own:
-                names.append(f"{series} of {twin_name(key[0])}")
-            elif twin and own:
-                is_beside_private |= all(each.name != series for each in twin.series)
-        if names:
-            detail = f"{names[0]} is private, and public events would show it"
-            return LedgerError(Code.BAD_REQUEST, detail, next_step=f"{_NAME_READERS}.")
-        if self._choices.public or not (self._was_private or private or is_beside_private):
-            return None
-        detail = "these events were private" if self._was_private else "a twin has private series"
-        step = f"{_NAME_READERS}, or show them to every member for ever with --public."
-        return LedgerError(Code.BAD_REQUEST, detail, fields={"options": "public"}, next_step=step)
+    async def _plan_hand_overs(self, comparison: Comparison) -> None:
+        own = [each for each in self._live if not each.event.is_relayed]
+        if count := sum(it.event.is_relayed and it.event.step in STEPS for it in self._live):
+            comparison.losses["hand-overs of events that the export has from others"] += count
+        packing = Packing(self._things, self._effects)
+        moving = [each.event for each in own if each.event.step in STEPS[:2]]
+        if self._choices.parties:
+            await packing.read(it for each in moving for it in things_of(each))
+        declarations = (it.event for it in self._wrong if it.event.is_declaration)
+        wrong = (
+            it for it in declarations if not (it.is_relayed or it.identity in self._log.events)
+        )
+        await self.shipments.plan(self._client, comparison, own, wrong, packing)
+
+    async def _leak(self) -> LedgerError | None:
+        """Returns an error if the log would show what the ledger keeps private."""
+        things, privacy = self._things, self._choices.privacy
+        entries = [*self._live, *self._wrong]
+        if privacy.is_asked:
+            new = (each for each in entries if each.event.identity not in self._log.events)
+            return await private_leak(self._client, things, readings_of(new)[0], privacy)
+        doubt = "these events were private" if self._was_private else self._doubt
+        terms = readings_of(entries)[0], self._staging.private, self._effects.private_paths
+        return public_leak(things, *terms, doubt=None if self._choices.public else doubt)
+
+
+def _relayed(event: Event) -> Event:
+    body = {**event.body, RELAYED_KEY: True}
+    return replace(event, body=body, text=f'{event.text[:-1]},"{RELAYED_KEY}":true}}')
 
 
 def _named(entry: Entry) -> Iterable[str]:

@@ -1,12 +1,15 @@
 """Withdraws the facts and readings of the events that are declared wrong, by corrections."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import AsyncIterator, Collection, Iterable, Mapping
+from contextlib import suppress
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.client.connection.warning import redirected
+from twinledger.client.connection.warning import redirected, warn
+from twinledger.client.content.logged_events import logs
 from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
+from twinledger.client.event_logs import LogReader, is_genuine, series_of
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.epcis.log import read_samples
@@ -15,10 +18,13 @@ from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.standard import Client
 from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.custody import ENTRIES_MAX, read_custody
 from twinledger.client.series_reads import SeriesReader
+from twinledger.exchange.epcis.events import BadEventError, Event
 from twinledger.exchange.epcis.facts import SERIES, Fact
-from twinledger.exchange.epcis.sensors import Reading
+from twinledger.exchange.epcis.sensors import Reading, sensed
 from twinledger.exchange.records import Position
+from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -29,6 +35,7 @@ from twinledger.twins.series.corrections import SampleChange
 READING_REASON: Final = "A reading of the wrong EPCIS event "
 """A corrective event may state such a reading again."""
 _FACT_REASON: Final = "An EPCIS error declaration"
+_Keys: TypeAlias = Collection[tuple[int, str]]
 
 
 class _Withdrawal(NamedTuple):
@@ -54,6 +61,7 @@ class Withdrawals:
         self._seconds = seconds
         self._planned: list[_Withdrawal] = []
         self._denied = 0
+        self._upheld: list[str] = []
         self.leaving = defaultdict[tuple[str, str], list[Sample]](list)
 
     async def add_facts(self, things: Things, wrong: Mapping[str, Mapping[Fact, Position]]) -> None:
@@ -69,23 +77,38 @@ class Withdrawals:
                 self._planned.append(_Withdrawal(twin_id, SERIES, *terms))
 
     async def add_readings(
-        self, client: Client, things: Things, wrong: Readings, kept: Readings
+        self, client: Client, things: Things, wrong: Readings, kept: Readings, void: _Keys
     ) -> None:
-        """Notes those of some readings that the ledger has, unless another event states them."""
+        """Notes those of some readings that the ledger has, unless another event states them.
+
+        `kept` has the readings of the files' other events, and `void` the keys of the wrong ones.
+        """
+        due: Readings = {}
         for key, own in wrong.items():
             thing = things.get(key[0])
             if not (thing and thing.twin) or thing.lacks(Slot.SERIES, key[1]):
                 continue
             readings = {it: entry for it, entry in own.items() if it not in kept.get(key, ())}
             recorded, done = await _history(client, key, readings)
-            by_reason: dict[str, _Withdrawal] = {}
             for reading, entry in readings.items():
-                sample, reason = _stored(thing, reading), READING_REASON + entry.event.digest
-                if sample not in recorded or (reason, reading.time_us) in done:
+                is_done = (READING_REASON + entry.event.digest, reading.time_us) in done
+                if _stored(thing, reading) not in recorded or is_done:
                     continue
                 if await things.is_denied(thing, f"telemetry/{key[1]}"):
                     self._denied += 1
+                else:
+                    due.setdefault(key, {})[reading] = entry
+        upheld = await _upheld(client, things.member, due, void) if due else {}
+        for key, own in due.items():
+            by_reason: dict[str, _Withdrawal] = {}
+            for reading, entry in own.items():
+                if member := upheld.get((key[0], reading)):
+                    self._upheld.append(f"{key[1]} of {twin_name(key[0])} by {member}")
                     continue
+                sample, reason = (
+                    _stored(things[key[0]], reading),
+                    READING_REASON + entry.event.digest,
+                )
                 withdrawal = _Withdrawal(*key, reason, [], entry.position)
                 by_reason.setdefault(reason, withdrawal).samples.append(sample)
                 self.leaving[key].append(sample)
@@ -110,6 +133,9 @@ class Withdrawals:
             names = some({twin_name(each.twin_id) for each in self._planned})
             note = f"error declarations withdraw {plural(count, 'sample')} of {names}"
             comparison.notes.append(f"{note}; the old values stay on the ledger")
+        if self._upheld:
+            text = f"other events state {plural(len(self._upheld), 'reading')} of wrong events too"
+            comparison.notes.append(f"not withdrawn, since {text}: {some({*self._upheld})}")
         if self._denied:
             comparison.losses[FOREIGN] += self._denied
 
@@ -120,6 +146,46 @@ class Withdrawals:
             await SeriesCorrector(
                 *client, *each[:3], timeout_seconds=self._seconds, on_corrected=note
             ).run(each.wanted)
+
+
+async def _upheld(
+    client: Client, member: str, due: Readings, void: _Keys
+) -> dict[tuple[str, Reading], str]:
+    """Returns those of some readings that a valid event states, each with the event's member.
+
+    An event may have any time, so whole logs are read: the importer's, and of those who had a twin.
+    """
+    wanted, members = defaultdict[str, set[Reading]](set), defaultdict[str, set[str]](set)
+    for (twin_id, _), own in due.items():
+        wanted[twin_id].update(own)
+    for twin_id in wanted:
+        members[member].add(twin_id)
+        with suppress_codes(Code.TWIN_NOT_FOUND, Code.PROTOCOL_TOO_OLD):
+            custody = await read_custody(client.reads, twin_id, ENTRIES_MAX)
+            for each in (custody.owner, *(it.receiver for it in custody.entries)):
+                members[each].add(twin_id)
+    reader, upheld = LogReader(client.session, client.reads), dict[tuple[str, Reading], str]()
+    for each, twin_ids in members.items():
+        stated, declared = [], {*void}
+        async for event in _logged(client, reader, each):
+            if event.is_declaration:
+                declared.add(event.key)
+            with suppress(BadEventError):
+                subjects, readings, _ = sensed(event)
+                for it in twin_ids.intersection(subjects):
+                    stated += [(event.key, it, one) for one in wanted[it].intersection(readings)]
+        upheld |= {(it, reading): each for key, it, reading in stated if key not in declared}
+    if reader.lacking["hidden"] or reader.lacking["pruned"]:
+        text = "some logged events are private to others, or pruned. If one states a reading that"
+        warn([Finding("UNREAD_EVENTS", f"{text} is withdrawn now, import that event again.")])
+    return upheld
+
+
+async def _logged(client: Client, reader: LogReader, member: str) -> AsyncIterator[Event]:
+    for log in filter(is_genuine, await logs(client.reads, member)):
+        for series in series_of(log):
+            async for event in reader.events(log, series):
+                yield event
 
 
 def _stored(thing: Thing, reading: Reading) -> Sample:
