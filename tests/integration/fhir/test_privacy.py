@@ -9,7 +9,7 @@ from tests.support.exchange.fhir import NINE, code, identifier, observation, pat
 from tests.support.exchange.fhir_clinic import Clinic
 from tests.support.lengths import only_full
 from twinledger import testing
-from twinledger.client import Code, LedgerError, Permission
+from twinledger.client import Code, LedgerError, Permission, operations
 
 INSURER = ["member:insurer"]
 
@@ -53,6 +53,19 @@ def test_no_block_and_nothing_that_another_member_has_or_is_told_holds_a_text(si
     series = [each.name for twin in clinic.twins().values() for each in twin.private_series]
     assert len(set(series)) == 2, "two patients' series of one test have one name"
     assert not any(it.relationships or it.properties or it.series for it in twins)
+
+
+def test_the_order_in_the_blocks_is_not_that_of_the_file(clinic):
+    height = clinic.ledger.linearize()
+    tests = [observation(f"o{it}", code=code(f"{it}-0")) for it in range(6)]
+    clinic.load(*(patient(f"p{it}") for it in range(1, 7)), *tests)
+    plan = clinic.plan(*(each | {"status": "cancelled"} for each in tests))
+    assert [*plan.corrections] == sorted(plan.corrections, key=lambda it: it.partition(": ")[2])
+    blocks = clinic.ledger.blocks(height + 1, clinic.ledger.head().header.height)
+    public = b"".join(it for each in blocks for it in each.transactions)
+    twins = clinic.twins()
+    for names in ([it.id for it in twins.values()], [it.name for it in twins["p1"].private_series]):
+        assert sorted(names, key=lambda it: public.index(it.encode())) == sorted(names)
 
 
 @pytest.mark.full
@@ -100,17 +113,22 @@ def test_an_import_brings_no_erased_patient_back(clinic, name):
 def test_an_erased_series_takes_no_result_but_the_others_do(clinic):
     clinic.load(observation())
     twin = clinic.twins()["p1"]
-    clinic.ledger.content.erase(twin.id, twin.private_series[0].name)
+    clinic.ledger.submit(operations.erase_series(twin.id, [twin.private_series[0].name]))
     resources = observation(), observation("o2"), observation("o3", code=code("2339-0"))
     plan = clinic.load(*resources, skip_refused=True)
     assert (plan.new.samples, plan.accounts["entries"].new) == (1, 1)
     assert sum(each.count for each in plan.refusals) == 2
 
 
-@pytest.mark.parametrize("name", ["results", "telemetry"])
-def test_an_old_command_gives_nothing_to_a_removed_reader(clinic, name):
+@pytest.mark.parametrize("is_whole", [True, False])
+def test_an_old_command_gives_nothing_to_a_removed_reader(clinic, is_whole):
     clinic.load(observation(), readers=INSURER)
-    clinic.ledger.content.unshare(clinic.twins()["p1"].id, name, INSURER)
+    twin = clinic.twins()["p1"]
+    if is_whole:
+        clinic.ledger.content.unshare(twin.id, "results", INSURER)
+    else:
+        series = [twin.private_series[0].name]
+        clinic.ledger.submit(operations.unshare_series(twin.id, series, readers=INSURER))
     plan = clinic.plan(observation("o2", code=code("2339-0")), readers=INSURER, skip_refused=True)
     assert (plan.new.total, "other readers" in plan.refusals[0].cause) == (0, True)
 

@@ -15,9 +15,10 @@ from tests.support.exchange.fhir import (
     patient,
     quantity,
 )
+from tests.support.exchange.fhir_clinic import Clinic
 from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError
-from twinledger.client.fhir import logs
+from twinledger.client.content.fhir import logs
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.fhir import series
 
@@ -72,11 +73,37 @@ def test_a_correction_may_change_the_time_the_test_and_the_patient(clinic):
     assert clinic.samples() == [(9, 61)]
     clinic.load(observation(value=5, code=code("2339-0"), meta={"versionId": "3"}))
     assert clinic.samples() == [(8, 5)]
-    clinic.load(observation(of="Patient/p2", meta={"versionId": "4"}))
+    clinic.load(observation(code=code("2339-0"), of="Patient/p2", meta={"versionId": "4"}))
     assert (clinic.samples(), clinic.samples("p2")) == ([], [(8, 61)])
-    assert clinic.plan(first).new.total == 0
+    assert clinic.plan(first).accounts["entries"].left_out == 1
     clinic.load(observation(meta={"versionId": "5"}))
     assert (clinic.samples(), clinic.samples("p2")) == ([(8, 61)], [])
+
+
+def test_another_patients_other_test_under_the_same_id_is_no_amendment(clinic):
+    clinic.load(observation())
+    plan = clinic.plan(observation(of="Patient/p2", code=code("2339-0"), status="amended"))
+    assert ("--source NAME" in causes(plan), plan.new.total) == (True, 0)
+
+
+def test_an_amendment_back_to_an_earlier_value_is_not_taken_for_an_old_file(clinic):
+    first, second = (observation(value=it, status="amended") for it in (64, 65))
+    clinic.load(first, second, on_conflict="write")
+    assert "which is newer" in causes(clinic.plan(first))
+    clinic.load(first, on_conflict="write")
+    assert clinic.samples() == [(8, 64)]
+
+
+@pytest.mark.full
+def test_a_result_whose_sample_cannot_be_read_is_not_withdrawn_in_silence(site, clinic):
+    site.admit("clinic/locum")
+    clinic.load(observation(), readers=["identity:clinic/admin"])
+    twin_id, readers = clinic.twins()["p1"].id, ["identity:clinic/locum"]
+    for top in ("file", "reported", "telemetry"):
+        clinic.ledger.content.share(twin_id, f"{top}/results", readers)
+    locum = Clinic(site.client("clinic/locum"), clinic.folder, clinic.source)
+    plan = locum.plan(observation(status="cancelled"), readers=[*readers, "identity:clinic/admin"])
+    assert "cannot read" in causes(plan)
 
 
 def test_a_result_in_error_stops_counting_and_may_be_entered_again(clinic):

@@ -152,7 +152,7 @@ def erase(
     if bool(name) == everything:
         raise click.UsageError("say what to erase: either a NAME or --all")
 
-    selection = connection.run(lambda it: selected(it.content, twin_id, name, None))
+    selection = connection.run(lambda it: selected(it.content, twin_id, name, None, to_erase=True))
     parts = {each.path: f"held by {', '.join(each.present_holders)}" for each in selection.contents}
     for series, periods in selection.series.periods.items():
         readers = sorted({one for each in periods for one in each.present_readers})

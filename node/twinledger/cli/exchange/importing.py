@@ -25,6 +25,7 @@ from twinledger.exchange.tables.mapping import (
     TableMapping,
 )
 from twinledger.exchange.temporary import deleted_on_termination
+from twinledger.files.user_files import errors_naming
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -72,7 +73,8 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
 @click.option(
     "--refused",
     type=FILE,
-    help="Where to list the refused rows. [default: the first file's name with .refused.csv]",
+    help="Where to list the refused rows. [default: the first file's name with .refused.csv;"
+    " for FHIR, nowhere]",
 )
 @click.option("--save-mapping", type=FILE, help="Save the options for tables, for --mapping.")
 @click.option(
@@ -137,7 +139,7 @@ def import_files(
     if choices["correct"] != bool(choices["reason"]):
         raise click.UsageError("--correct and --reason TEXT need each other")
     plan, parts = _plan(files, choices | mapping.given(), connection, save_mapping, yes=yes)
-    if refused is None and not dry_run:
+    if refused is None and not (dry_run or _is_personal(plan)):
         refused = Path(
             f"{'import' if files[0] == '-' else Path(files[0]).resolve().name}.refused.csv"
         )
@@ -196,12 +198,24 @@ def _plan(
 def _show(plan: ImportPlan, refused: Path | None) -> None:
     if not wants_json():
         click.echo(plan)
-    if refused and (plan.refusals or (plan.conflicts and plan.on_conflict is not OnConflict.WRITE)):
-        _list_rows(plan, refused)
+    if plan.refusals or (plan.conflicts and plan.on_conflict is not OnConflict.WRITE):
+        if refused:
+            _list_rows(plan, refused)
+        elif _is_personal(plan):
+            text = "--refused FILE lists all that is left out, with the names of your files."
+            click.echo(text, err=wants_json())
+
+
+def _is_personal(plan: ImportPlan) -> bool:
+    """Files of FHIR are often named after patients, and no erasure would reach a list of them."""
+    return any(each.endswith(": FHIR resources") for each in plan.notes)
 
 
 def _list_rows(plan: ImportPlan, refused: Path) -> None:
     try:
+        if _is_personal(plan):
+            with errors_naming(refused):
+                refused.touch(0o600)
         plan.write_refused(refused)
         text = f"The rows that are left out are listed in {refused}."
     except LedgerError as error:  # such as in a read-only folder

@@ -6,5 +6,5 @@ against the ledger's commitment, so any holder may be asked for it.
 Read in this order: ``contents`` is `ledger.content`; ``selecting`` finds the paths of a name;
 ``holders`` chooses the nodes; ``staging`` sends; ``opening`` reads headers and values, and
 ``fetching`` files; ``status`` verifies the holders' statements; ``private_paths`` keeps a private
-value from being sent in the clear.
+value from being sent in the clear; ``fhir`` has the files that an import of FHIR stores.
 """

@@ -23,12 +23,14 @@ class Selection:
     """All that is private at or below a name in a twin.
 
     Attributes:
+        twin: The twin.
         contents: The private properties and files that are not erased.
         series: The private series.
     """
 
     def __init__(self, twin: Twin, name: str, member: str, limits: Limits, authors: int) -> None:
-        self._twin, self._name, self._limits, self._authors = twin, name, limits, authors
+        self.twin: Twin = twin
+        self._name, self._limits, self._authors = name, limits, authors
         self._records = selecting.records_named(twin, name)
         self.series: NamedSeries = NamedSeries(twin, name, member, limits, authors)
         self.contents: list[Content] = [each for each in self._records if not each.erased]
@@ -51,17 +53,17 @@ class Selection:
             self._require_any()
             if keep_days is not None:
                 raise LedgerError(Code.BAD_REQUEST, f"{name} is no series, so it cannot expire")
-            return [selecting.sharing_changes(self._twin.id, self.contents, readers, adding=True)]
+            return [selecting.sharing_changes(self.twin.id, self.contents, readers, adding=True)]
         if not (binds := self.series.sharing({*readers}, keep_days, adds=makes_private)):
             self.series.require_periods()
-            detail = f"{name} of {self._twin.id} has those readers and that retention already"
+            detail = f"{name} of {self.twin.id} has those readers and that retention already"
             raise LedgerError(Code.BAD_READERS, detail)
         return in_transactions([], binds, self._limits)
 
     def unsharing(self, readers: frozenset[str]) -> list[list[Operation]]:
         """Returns the transactions of `Contents.unshare`."""
         self._require_any()
-        twin_id, changes, of_contents = self._twin.id, [], readers
+        twin_id, changes, of_contents = self.twin.id, [], readers
         if self.series.periods:
             of_contents = readers & {one for each in self.contents for one in each.readers}
             if not readers or readers - of_contents - self.series.readers:
@@ -75,7 +77,7 @@ class Selection:
 
     def erasing(self) -> list[list[Operation]]:
         """Returns the transactions of `Contents.erase`."""
-        twin, limits = self._twin, self._limits
+        twin, limits = self.twin, self._limits
         left = selecting.left_by_erasure(twin, self._name)
         if left and not (self._records or self.series.records):
             raise LedgerError(Code.CONTENT_NOT_FOUND, f"{self._name or twin.id}; {left[0]}")
@@ -92,7 +94,7 @@ class Selection:
             self.series.require_periods()
             if not self.series.periods:
                 code = Code.CONTENT_ERASED if self._records else Code.CONTENT_NOT_FOUND
-                raise LedgerError(code, f"{self._name or 'the content'} of {self._twin.id}")
+                raise LedgerError(code, f"{self._name or 'the content'} of {self.twin.id}")
 
     def _left_by_unsharing(self, readers: frozenset[str]) -> list[Finding]:
         staying = self.series.readers - readers
@@ -108,11 +110,11 @@ class Selection:
                 " next change of readers. To prevent that, remove the reader custodian."
                 for member in sorted(named_holders(readers) & {it.custodian for it in legs})
             ]
-        if public := [each.name for each in self._twin.series if each.name in self.series.periods]:
+        if public := [each.name for each in self.twin.series if each.name in self.series.periods]:
             texts.append(f"every member keeps the earlier public samples of {', '.join(public)}.")
         return self._still_stored(texts)
 
     def _still_stored(self, texts: list[str]) -> list[Finding]:
         if paths := ", ".join(each.path for each in self._of_buyer):
-            texts = [*texts, f"these went to {self._twin.owner} with the twin, and stay: {paths}."]
-        return findings("STILL_STORED", texts, twin=self._twin.id)
+            texts = [*texts, f"these went to {self.twin.owner} with the twin, and stay: {paths}."]
+        return findings("STILL_STORED", texts, twin=self.twin.id)

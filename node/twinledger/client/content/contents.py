@@ -54,9 +54,11 @@ if TYPE_CHECKING:
         staging,
     )
     from twinledger.client.content import status as content_status
+    from twinledger.client.content.fhir import guards as fhir_guards
 else:
     logged_events = deferred("twinledger.client.content.logged_events")
     changing = deferred("twinledger.client.content.changing")
+    fhir_guards = deferred("twinledger.client.content.fhir.guards")
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
     staging = deferred("twinledger.client.content.staging")
@@ -389,7 +391,9 @@ class Contents:
         """
         if everything == bool(name):
             raise LedgerError(Code.BAD_REQUEST, "erase needs either a name or everything=True")
-        selection = await selected(self, twin_id, name, timeout_seconds, len(authors))
+        selection = await selected(
+            self, twin_id, name, timeout_seconds, len(authors), to_erase=True
+        )
         if selection.series.periods:
             await warn_of_copies(self, twin_id, timeout_seconds)
         return await self._apply(selection.erasing(), timeout_seconds, authors, dry_run)
@@ -535,12 +539,23 @@ class Contents:
 
 
 async def selected(
-    contents: Contents, twin_id: str, name: str, seconds: float | None, authors: int = 1
+    contents: Contents,
+    twin_id: str,
+    name: str,
+    seconds: float | None,
+    authors: int = 1,
+    *,
+    to_erase: bool = False,
 ) -> "changing.Selection":
-    """Returns all that is private at or below a name in the newest twin."""
+    """Returns all that is private at or below a name in the newest twin.
+
+    With `to_erase` it raises if stored FHIR resources would keep a copy of that.
+    """
     twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
-    own, limits = contents._opener.holders.own, contents._session.limits  # noqa: SLF001
-    return changing.Selection(twin, name, own, limits, max(1, authors))
+    session, reads, opener = contents._session, contents._reads, contents._opener  # noqa: SLF001
+    if to_erase:
+        await fhir_guards.check_erasure(session, reads, opener, twin, name, seconds)
+    return changing.Selection(twin, name, opener.holders.own, session.limits, max(1, authors))
 
 
 async def sharing(
@@ -557,6 +572,7 @@ async def sharing(
     """Returns the transactions of `Contents.share`."""
     days = None if keep is None else keep_days(keep)
     selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
+    fhir_guards.check_retention(selection.twin, name, days)
     return selection.sharing(frozenset(readers), days, makes_private=make_private)
 
 
@@ -571,7 +587,8 @@ async def unsharing(
     """Returns the transactions of `Contents.unshare`."""
     selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
     own = contents._opener.holders.own  # noqa: SLF001 - its own module
-    transactions = selection.unsharing(frozenset(readers))
+    fhir_guards.check_unsharing(selection.twin, name, readers := frozenset(readers))
+    transactions = selection.unsharing(readers)
     removed = frozenset(one for each in transactions[0] for one in each.share_content.remove)
     if own in holders_of(removed):
         for status in await contents.status(twin_id, name, timeout_seconds=seconds):

@@ -5,12 +5,19 @@ from collections.abc import AsyncGenerator, Iterator, Mapping
 from contextlib import aclosing
 from typing import Any, Final
 
+from twinledger.client.content.fhir.dossiers import (
+    DETAILS,
+    KEY_LABEL,
+    LABELS,
+    PREFIX,
+    RESULTS,
+    Dossier,
+)
+from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.content.holders import Holders
 from twinledger.client.exporting.documents import DocumentExport
 from twinledger.client.exporting.snapshot import Snapshot
 from twinledger.client.exporting.spool import open_spool
-from twinledger.client.fhir.dossiers import DETAILS, KEY_LABEL, LABELS, PREFIX, RESULTS, Dossier
-from twinledger.client.fhir.logs import parts_of
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.archive.manifest import Omission, Reason
 from twinledger.exchange.fhir.json_text import json_text

@@ -30,10 +30,13 @@ class Relation(Enum):
     )
 
 
-def relation(new: Resource, known: Sequence[Resource], *, has_moved: bool = False) -> Relation:
+def relation(
+    new: Resource, known: Sequence[Resource], *, has_moved: bool = False, is_back: bool = False
+) -> Relation:
     """Compares a resource with the known versions, of which the last is the present one.
 
-    `has_moved` says that the present one is about somebody else.
+    `has_moved` says that the present one is about somebody else, and `is_back` that an earlier one
+    was about the subject of the new one.
     """
     if new.base and any(each.base not in ("", new.base) for each in known):
         return Relation.ANOTHER
@@ -43,10 +46,10 @@ def relation(new: Resource, known: Sequence[Resource], *, has_moved: bool = Fals
     if _essence(content) == _essence(present) and not has_moved:
         return Relation.SAME
     order = next(filter(None, _orders(content, present)), 0)
-    if order <= 0 and any(_essence(content) == _essence(each.content) for each in known[:-1]):
+    if order < 0 and any(_essence(content) == _essence(each.content) for each in known[:-1]):
         return Relation.OLDER
     if new.kind == OBSERVATION:
-        doubt = _test_doubt(content, present, has_moved=has_moved)
+        doubt = _test_doubt(content, present, has_moved=has_moved, is_back=is_back)
     else:
         doubt = _person_doubt(content, present)
     return doubt or (Relation.UNORDERED, Relation.NEWER, Relation.OLDER)[order]
@@ -97,13 +100,20 @@ def _person_doubt(new: dict[str, Any], old: dict[str, Any]) -> Relation | None:
     return Relation.ANOTHER if count > 1 else Relation.DOUBTFUL if count else None
 
 
-def _test_doubt(new: dict[str, Any], old: dict[str, Any], *, has_moved: bool) -> Relation | None:
-    """Another patient, test or time needs a sign that one version came from the other."""
+def _test_doubt(
+    new: dict[str, Any], old: dict[str, Any], *, has_moved: bool, is_back: bool
+) -> Relation | None:
+    """Another patient, test or time needs a sign that one version came from the other.
+
+    A status or a `versionId` is too weak for a new patient together with another test or time.
+    """
     if (contradict := _contradict(new, old)) is not None and "id" in new:
         return Relation.DOUBTFUL if contradict else None
     keys = ("code", "effectiveDateTime", "effectiveInstant", "effectivePeriod")
-    differs = has_moved or any(key in new and key in old and new[key] != old[key] for key in keys)
+    differs = any(key in new and key in old and new[key] != old[key] for key in keys)
+    if differs and has_moved and not is_back:
+        return Relation.DOUBTFUL
     (_, version, _, rank), (_, old_version, _, old_rank) = _marks(new), _marks(old)
     is_revised = max(rank or 0, old_rank or 0) >= AMENDED
     is_revised |= None not in (version, old_version) and version != old_version
-    return Relation.DOUBTFUL if differs and not is_revised else None
+    return Relation.DOUBTFUL if (differs or has_moved) and not is_revised else None

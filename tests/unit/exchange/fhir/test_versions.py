@@ -33,10 +33,10 @@ def test_the_order_of_keys_and_the_form_of_the_reference_make_no_new_version():
     assert compared(other, observation()) is Relation.SAME
 
 
-def test_without_a_sign_of_age_only_a_version_that_was_replaced_is_older():
+def test_without_a_sign_of_age_even_a_version_that_was_replaced_may_be_the_newer():
     first, second = observation(status="amended"), observation(value=62, status="amended")
     assert compared(second, first) is Relation.UNORDERED
-    assert compared(first, first, second) is Relation.OLDER
+    assert compared(first, first, second) is Relation.UNORDERED
 
 
 @pytest.mark.parametrize("other", [{"code": code("2339-0")}, {"effectiveDateTime": NINE}])

@@ -5,10 +5,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
-from twinledger.client.fhir.dossiers import RESULTS, Dossier, Version, folder_of
-from twinledger.client.fhir.logs import parts_of
+from twinledger.client.content.fhir.dossiers import RESULTS, Dossier, Version, folder_of
+from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.fhir.register import Register
+from twinledger.client.importing.plan import OnConflict
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, Subject
 from twinledger.exchange.fhir.results import is_void
@@ -29,6 +30,7 @@ _OTHER_READERS: Final = (
     " twin share or twin unshare"
 )
 _FUTURE: Final = "the time is in the future"
+_CONFLICTS: Final = (Relation.UNORDERED, Relation.DOUBTFUL)
 
 
 class Located(NamedTuple):
@@ -105,9 +107,11 @@ class Filing:
         register: Register,
         dossiers: Mapping[str, Dossier],
         readers: tuple[str, ...],
+        located: Iterable[Located],
     ) -> None:
         self._comparison, self._register, self._dossiers = comparison, register, dossiers
         self._readers = readers
+        self._last = {each.name: each for each in located if not each.fault}
         self._doubtful: set[str] = set()
         self.obstacle = cache(self._obstacle_of)
         self._erased_series = cache(self._erased_series_of)
@@ -139,6 +143,8 @@ class Filing:
             resource.kind != OBSERVATION and any(it.is_erased for it in others)
         ):
             return _ERASED
+        if _has_left(dossier, located.name) and any(each.is_erased for each in others):
+            return _ERASED  # nothing is left to tell that this version is outdated
         if resource.kind != OBSERVATION:
             others = []
         elif located.twin_id in self._doubtful:
@@ -158,16 +164,14 @@ class Filing:
             key=lambda pair: pair[0].revision,
         )
         known = [(each, it.resource) for it, each in history if it.resource]
-        outcome = Relation.NEWER
-        if known:
-            versions = [each for _, each in known]
-            outcome = relation(entry.resource, versions, has_moved=known[-1][0] != twin_id)
+        outcome = self._relation(located, known) if known else Relation.NEWER
         if fate := self._unwanted(located, outcome):
             return fate
-        # After an interruption, a twin may still have an Observation that has moved on.
+        # After an interruption, an Observation that moves may be in both twins or in neither.
         former = [each for each in twin_ids[1:] if self._has(each, name)]
-        is_new = outcome is not Relation.SAME
-        if cause := self._hindrance(located, [twin_id] * is_new + former):
+        is_new = outcome is not Relation.SAME or not self._has(twin_id, name)
+        is_closed = any(self.obstacle(each, RESULTS) == _CLOSED for each in former)
+        if cause := _CLOSED * is_closed or (self._hindrance(located) if is_new else ""):
             return self._refuse(located, cause)
         is_repeated, revision = (
             name in self.filed.get(twin_id, ()),
@@ -184,6 +188,25 @@ class Filing:
         if entry.resource.kind != OBSERVATION and len(located.others) == 1:
             self.patients[twin_id] = located.others[0]
         return Fate.CORRECTIONS if known else Fate.NEW
+
+    def _relation(self, located: Located, known: Sequence[tuple[str, Resource]]) -> Relation:
+        """Compares a resource with its known versions, each of which comes after its twin."""
+        versions, last = [each for _, each in known], self._last[located.name]
+
+        def compared(it: Located) -> Relation:
+            is_back = _has_left(self._dossiers[it.twin_id], it.name)
+            has_moved = known[-1][0] != it.twin_id
+            return relation(it.entry.resource, versions, has_moved=has_moved, is_back=is_back)
+
+        outcome = compared(located)
+        is_written = self._comparison.on_conflict is OnConflict.WRITE
+        # Of the versions in one import the last wins, so a second import must not write them again.
+        if is_written and outcome in _CONFLICTS and compared(last) is Relation.SAME:
+            is_known = any(each.json == located.entry.resource.json for each in versions)
+            return (
+                Relation.OLDER if is_known or last.entry.resource.kind == OBSERVATION else outcome
+            )
+        return outcome
 
     def _unwanted(self, located: Located, outcome: Relation) -> Fate | None:
         """Returns the fate of a version that is not taken, and notes its problem."""
@@ -207,15 +230,14 @@ class Filing:
         versions = self._dossiers[twin_id].versions.get(name)
         return bool(versions and versions[-1].resource) and not self._dossiers[twin_id].is_erased
 
-    def _hindrance(self, located: Located, twin_ids: Sequence[str]) -> str:
-        """Returns why one of the twins that are to change takes nothing, if so."""
+    def _hindrance(self, located: Located) -> str:
+        """Returns why a resource's twin does not take it, if so."""
         resource, twin_id = located.entry.resource, located.twin_id
-        if twin_id in twin_ids and (erased := self._erased_series(twin_id)):
+        if erased := self._erased_series(twin_id):
             measures = filter(None, (each.measure for each in resource.results))
             if any(self._register.series_of(twin_id, each) in erased for each in measures):
                 return _SERIES_ERASED
-        causes = (self.obstacle(each, folder_of(resource.kind)) for each in twin_ids)
-        return next(filter(None, causes), "")
+        return self.obstacle(twin_id, folder_of(resource.kind))
 
     def _erased_series_of(self, twin_id: str) -> set[str]:
         twin = self._dossiers[twin_id].twin
@@ -235,6 +257,11 @@ class Filing:
             {*self._readers} - {*it.present_readers} for it in newest
         )
         return _OTHER_READERS.format(folder) if differ else ""
+
+
+def _has_left(dossier: Dossier, name: str) -> bool:
+    """Returns whether an Observation has moved away from a twin."""
+    return any(each.resource is None for each in dossier.versions.get(name, [])[-1:])
 
 
 def _is_of_another_server(subject: Subject, dossier: Dossier) -> bool:

@@ -12,9 +12,9 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
+from twinledger.client.content.fhir.dossiers import PREFIX
+from twinledger.client.content.fhir.logs import Log, damaged
 from twinledger.client.content.opening import Opener
-from twinledger.client.fhir.dossiers import PREFIX
-from twinledger.client.fhir.logs import Log, damaged
 from twinledger.client.importing.standard import Client
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.resources import kind_of
@@ -65,7 +65,7 @@ class Register:
             raise damaged(content.reference)
         self.key, self.is_new, self.readers = key, False, content.readers
         try:
-            for line in map(json.loads, lines):
+            for line in (json.loads(each) for _, each in lines):
                 for name in line["names"]:
                     self._twins[name] = (*self._twins.get(name, ()), str(line["twin"]))
         except (ValueError, TypeError, KeyError, RecursionError):
@@ -119,4 +119,4 @@ class Register:
         for twin_id, added in self._added.items():
             rest = iter(added)
             while names := [*islice(rest, _NAMES_PER_LINE)]:
-                self.log.added.append(json.dumps({"twin": twin_id, "names": names}))
+                self.log.added[json.dumps({"twin": twin_id, "names": names})] = None

@@ -12,7 +12,7 @@ from itertools import chain
 from typing import Any, Final
 
 from twinledger.client.connection.warning import redirected
-from twinledger.client.fhir.dossiers import Dossier
+from twinledger.client.content.fhir.dossiers import Dossier
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.findings import cause_of
@@ -64,6 +64,11 @@ class Series:
     unseen: list[range] = field(default_factory=list)
     obstacle: str = ""
 
+    @property
+    def is_unsettled(self) -> bool:
+        """Whether the sample of an earlier version may still count, where it cannot be read."""
+        return any(result.time_us in it for result, _ in self.former for it in self.unseen)
+
 
 def touched_series(
     comparison: Comparison, register: Register, dossier: Dossier, filed: Mapping[str, Entry]
@@ -86,7 +91,7 @@ def touched_series(
     for result in (it for resource in dossier.present() for it in resource.results):
         if result.measure and (known := series.get(name_of(result.measure))):
             known.wanted[_key(result)] += 1
-    return [*series.values()]
+    return [series[each] for each in sorted(series)]  # the order of corrections is public
 
 
 def _legend(result: Result) -> dict[str, str]:
@@ -134,6 +139,9 @@ class SeriesComparison:
             while len(values) > series.wanted[_key(result)]:
                 if (value := values.pop()) is not None:
                     spare[result.time_us].append((value, position))
+        if series.is_unsettled:
+            comparison.accounts.add(Item.READINGS, Fate.READ)
+            self._refuse(series.former[0][1], _UNSEEN, f"{series.name} of {series.twin_id}", 1)
         new, changes = [], []
         for result, position in series.stated:
             values = held.setdefault(_key(result), [])

@@ -7,15 +7,29 @@ from functools import cached_property
 from typing import Any, Final
 
 from twinledger.client import operations
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.content.fhir.dossiers import (
+    DETAILS,
+    LABELS,
+    RESULTS,
+    SUBJECT,
+    Dossier,
+    Version,
+)
+from twinledger.client.content.fhir.guards import retention_error
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager
-from twinledger.client.fhir.dossiers import DETAILS, LABELS, RESULTS, SUBJECT, Dossier
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.fhir.filing import Filing, Located, locate
 from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.fhir.series import Series, SeriesComparison, touched_series
-from twinledger.client.importing.fhir.updates import Update, send_register, send_updates
+from twinledger.client.importing.fhir.updates import (
+    Update,
+    destroy_leftovers,
+    send_register,
+    send_updates,
+)
 from twinledger.client.importing.lookups import existing_twins, whole
 from twinledger.client.importing.plan import Choices, OnConflict
 from twinledger.client.importing.staging import Staging
@@ -25,12 +39,18 @@ from twinledger.client.sending.packing import Cost
 from twinledger.consortium.identities import identity_key
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, summary
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.twins.content.rights import holders_of
+from twinledger.twins.private.defaults import decode_private_models, private_models_key
 
 _SOURCE: Final = re.compile(r"[a-z][a-z0-9]{0,19}")
 _NAME_LENGTH_MAX: Final = 500
+_MOVED: Final = (
+    "results move to another twin: the former one's files lose them for good, but its corrections"
+    " keep their numbers"
+)
+_VISIBLE: Final = "every member sees in which hours a twin has results, and when one is corrected"
 _TURN: Final = 1_000
 """After so many resources the event loop gets a turn."""
 
@@ -42,6 +62,8 @@ class FhirImport(Standard):
     _register: Register
     _located: list[Located]
     _updates: dict[str, Update]
+    _leftovers: dict[str, set[str]]
+    """By twin, the Observations that have moved away, and whose versions there are to go."""
 
     @cached_property
     def _new_key(self) -> str:
@@ -52,6 +74,7 @@ class FhirImport(Standard):
         """Finds each resource's twin. It stages none, since a refused resource must make none."""
         _check(self.choices, self.model)
         member = member_of(client.writer.sender.signer().identity)
+        await _require_no_retention(client, member)
         self._register = Register(member, self.choices.source, self._new_key)
         opener = Opener(client.session, client.reads)
         await self._register.read(client, opener, self.timeout_seconds)
@@ -62,13 +85,14 @@ class FhirImport(Standard):
         register, opener = self._register, Opener(client.session, client.reads)
         readers = await self._readers(client, opener)
         dossiers = await self._dossiers(client, opener)
-        filing = Filing(comparison, register, dossiers, readers)
+        filing = Filing(comparison, register, dossiers, readers, self._located)
         for number, each in enumerate(self._located):
             filing.add(each)
             if number % _TURN == 0:
                 await asyncio.sleep(0)
         self._comparison, self._updates, series = comparison, {}, dict[str, list[Series]]()
-        for twin_id, filed in filing.filed.items():
+        # The files' order may be that of the patients' names, and the ledger's order is public.
+        for twin_id, filed in sorted(filing.filed.items()):
             dossier = dossiers[twin_id]
             series[twin_id] = touched_series(comparison, register, dossier, filed)
             for own in series[twin_id]:  # an interrupted import may have left samples to send
@@ -81,7 +105,29 @@ class FhirImport(Standard):
         self._plan_register(comparison, readers)
         samples = SeriesComparison(client, comparison, self.timeout_seconds)
         await samples.compare(series, self.choices.privacy._replace(readers=readers))
+        self._leftovers = {}
+        for twin_id, own in series.items():
+            if not (dossiers[twin_id].is_erased or any(each.is_unsettled for each in own)):
+                leftovers = dossiers[twin_id].leftovers(filing.filed[twin_id])
+                await self._plan_destruction(client, twin_id, leftovers)
         comparison.stop = comparison.stop or _conflict(comparison, self.choices)
+
+    async def _plan_destruction(
+        self, client: Client, twin_id: str, leftovers: list[Version]
+    ) -> None:
+        """Plans to destroy the versions that were filed under the wrong patient."""
+        if not leftovers:
+            return
+        comparison, erasure = self._comparison, operations.erase_content(twin_id, leftovers[0].path)
+        self._leftovers[twin_id] = {each.name for each in leftovers}
+        comparison.new["files"] += 1
+        comparison.notes += [_MOVED] * (len(self._leftovers) == 1)
+        try:
+            await client.writer.sender.simulate([erasure], self.timeout_seconds)
+        except Rejected as error:
+            detail = f"a result moves away from {twin_id}, whose file with it must be erased"
+            step = "Import it as an identity that may erase there. Nothing was recorded."
+            comparison.stop = LedgerError(error.code, detail, next_step=step)
 
     async def _readers(self, client: Client, opener: Opener) -> tuple[str, ...]:
         """Returns the readers of all that the import stores. A mistyped one stops it here."""
@@ -139,6 +185,7 @@ class FhirImport(Standard):
         if not self._updates:
             return
         comparison.notes.append(f"the resources are private, for {', '.join(readers)}")
+        comparison.notes.append(_VISIBLE)
         comparison.new.update(files=register.log.change_count)
         if register.is_new:
             comparison.new.update(twins=int(register.twin is None), private_values=1)
@@ -156,7 +203,20 @@ class FhirImport(Standard):
         await send_updates(client, delivery, self._updates, seconds)
 
     async def send_last(self, client: Client, delivery: Delivery) -> None:
-        """Sends nothing."""
+        """Destroys the versions of the Observations that have moved."""
+        for twin_id, names in self._leftovers.items():
+            terms = self.choices.copies, self.timeout_seconds
+            if receipt := await destroy_leftovers(client, twin_id, names, *terms):
+                delivery.note_recorded("files", 1, [receipt])
+
+
+async def _require_no_retention(client: Client, member: str) -> None:
+    raw = None
+    with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
+        raw = await client.reads.state_record(private_models_key(member))
+    models = decode_private_models(raw) if raw else {}
+    for label in (it for it in LABELS.values() if it in models and models[it].keep_days):
+        raise retention_error(f"the retention of the private model {label}", "End that retention")
 
 
 def _conflict(comparison: Comparison, choices: Choices) -> LedgerError | None:
@@ -180,9 +240,7 @@ def _check(choices: Choices, model: str) -> None:
         raise LedgerError(Code.BAD_REQUEST, detail, fields={"options": "readers"}, next_step=step)
     holders_of(choices.readers)
     if choices.privacy.keep_days:
-        detail = "--keep would destroy only the samples, and not the stored FHIR resources"
-        step = "Leave it out, and erase each twin when its time is up."
-        raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+        raise retention_error("--keep", "Leave it out")
     if model or choices.reason:
         detail = "FHIR takes no --model, and no --correct: an amended result corrects by itself"
         raise LedgerError(Code.BAD_REQUEST, detail)

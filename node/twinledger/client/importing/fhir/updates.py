@@ -3,19 +3,22 @@
 So of two imports at once, one stops before it overwrites the other's key or resources.
 """
 
-from collections.abc import Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.connection.warning import redirected, warn
+from twinledger.client.content.fhir.dossiers import KEY_LABEL, RESULTS, Dossier
+from twinledger.client.content.fhir.logs import Log
 from twinledger.client.content.opening import Opener
-from twinledger.client.content.staging import Stager, Terms, value_sources
-from twinledger.client.fhir.dossiers import KEY_LABEL
-from twinledger.client.fhir.logs import Log
+from twinledger.client.content.staging import Source, Stager, Terms, value_sources
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.fhir.register import KEY, Register
 from twinledger.client.importing.standard import Client
+from twinledger.client.operations import Operation
 from twinledger.client.reading.twin_lists import for_each
+from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.inputs.findings import Finding
@@ -25,13 +28,16 @@ from twinledger.ledger.names import member_of
 
 _LEFT_OUT: Final = "READER_LEFT_OUT"
 _GRANT: Final = (
-    "a reader who is no admin or auditor also needs the right to read these twins. For all"
-    " patients, grant it with `twinledger access grant --model FHIR-Patient READER read`."
+    "a reader who is no admin or auditor also needs the right to read these twins. Grant it once"
+    " for the model FHIR-Patient (docs/fhir.md)."
 )
 
 
 class Update(NamedTuple):
-    """The private values and files that one twin gets. `twin` is None if it is yet to be made."""
+    """The private values and files that one twin gets.
+
+    `twin` is None if it is yet to be made. `readers` are for its values, and for a new log.
+    """
 
     twin_id: str
     twin: Twin | None
@@ -76,29 +82,66 @@ async def send_updates(
     warn(firsts.values(), may_raise=False)
 
 
+async def destroy_leftovers(
+    client: Client, twin_id: str, names: Collection[str], copies: int, seconds: float | None
+) -> TransactionReceipt | None:
+    """Destroys a twin's versions of Observations that have moved to another twin.
+
+    It comes after the corrections, which need those versions to find their samples.
+    """
+    await client.session.linearize(seconds)
+    twin, opener = await client.reads.complete_twin(twin_id, seconds), _opener(client)
+    dossier = Dossier(twin_id, twin, [RESULTS])
+    await dossier.read(client.session, opener.holders, seconds)
+    dossier.destroy_leftovers(names)
+    if not (log := dossier.logs[RESULTS]).discarded:
+        return None
+    terms = Terms(log.readers, copies, None, None, seconds)
+    changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], terms)
+    changes += (operations.erase_content(twin_id, each) for each in log.discarded)
+    return await _commit(client, twin_id, twin.version, changes, seconds)
+
+
 async def _send_update(
     client: Client, delivery: Delivery, update: Update, seconds: float | None
 ) -> None:
     """Stores the values and then the files, so that a stored resource always has its values."""
-    limits, sources = client.session.limits, [it for log in update.logs for it in log.sources()]
+    limits, twin_id = client.session.limits, update.twin_id
+    sources = defaultdict[tuple[str, ...], list[Source]](list)
     if update.values:
-        changes = operations.update_twin(update.twin_id, set=update.values).update_twin.changes
-        sources[:0] = value_sources(changes, limits)
-    stager = Stager(client.writer, Opener(client.session, client.reads))
-    terms = Terms(update.readers, update.copies, None, None, seconds)
-    puts = await stager.stage(update.twin_id, sources, terms)
+        changes = operations.update_twin(twin_id, set=update.values).update_twin.changes
+        # In the order of the files, the ledger would show which series are of the same test.
+        sources[update.readers] = sorted(value_sources(changes, limits), key=lambda it: it.path)
+    for log in (each for each in update.logs if each.added):
+        sources[log.readers or update.readers] += log.sources()
+    stager, puts = Stager(client.writer, _opener(client)), list[Operation]()
+    for readers, own in sources.items():
+        puts += await stager.stage(twin_id, own, Terms(readers, update.copies, None, None, seconds))
     version = update.twin.version if update.twin else 1
     items = ((str(number), Cost.of(it, limits), it) for number, it in enumerate(puts))
     for transaction in Room.of(limits, per_block=2).pack(items):
-        transaction[0].put_content.expected_version = version
-        try:
-            receipt = await client.writer.commit_all(transaction, seconds)
-        except LedgerError as error:
-            if error.code is not Code.VERSION_MISMATCH:
-                raise
-            detail = f"somebody changed {update.twin_id} meanwhile, perhaps another import"
-            raise LedgerError(error.code, detail) from error
+        receipt = await _commit(client, twin_id, version, transaction, seconds)
         version += len(transaction)
         files = sum(is_file(each.put_content.path) for each in transaction)
         delivery.note_recorded("files", files, [receipt])
         delivery.note_recorded("private_values", len(transaction) - files, ())
+
+
+async def _commit(
+    client: Client, twin_id: str, version: int, changes: list[Operation], seconds: float | None
+) -> TransactionReceipt:
+    """Commits puts and erasures, if their twin still has a version."""
+    first = changes[0]
+    kind = first.put_content if first.HasField("put_content") else first.erase_content
+    kind.expected_version = version
+    try:
+        return await client.writer.commit_all(changes, seconds)
+    except LedgerError as error:
+        if error.code is not Code.VERSION_MISMATCH:
+            raise
+        detail = f"somebody changed {twin_id} meanwhile, perhaps another import"
+        raise LedgerError(error.code, detail) from error
+
+
+def _opener(client: Client) -> Opener:
+    return Opener(client.session, client.reads)

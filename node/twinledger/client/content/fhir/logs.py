@@ -1,7 +1,8 @@
 """A log: lines of JSON in the numbered, compressed private files of one folder of a twin.
 
 An import adds lines to the last file until that is full. So it rewrites little, and the limit on a
-twin's files is far away.
+twin's files is far away. Nobody can erase a part of a file, so to destroy lines it adds the others
+of their file again, and erases that file. The last file is erased only with the whole log.
 """
 
 import gzip
@@ -37,38 +38,57 @@ def parts_of(twin: Twin | None, folder: str) -> list[Content]:
 
 @dataclass(slots=True)
 class Log:
-    """The end of one log, and the lines that are to be added."""
+    """The end of one log, and its changes.
+
+    Attributes:
+        folder: The folder of its files.
+        number: The number of its last file.
+        last: The text of that file.
+        readers: The readers of that file; none if it has no file.
+        added: The lines to add, as an ordered set.
+        discarded: The paths of the files to erase.
+    """
 
     folder: str
     number: int = 1
     last: bytes = b""
-    added: list[str] = field(default_factory=list)
+    readers: tuple[str, ...] = ()
+    added: dict[str, None] = field(default_factory=dict)
+    discarded: list[str] = field(default_factory=list)
 
     async def read(
         self, session: Session, holders: Holders, twin: Twin | None, seconds: float | None
-    ) -> list[bytes]:
-        """Returns the lines of the files that are not erased.
+    ) -> list[tuple[str, bytes]]:
+        """Returns the lines of the files that are not erased, each after the path of its file.
 
         Raises:
             LedgerError: NOT_A_READER, BAD_CONTENT, or as `Download.chunks`.
         """
-        lines: list[bytes] = []
+        lines: list[tuple[str, bytes]] = []
         for content in (each for each in parts_of(twin, self.folder) if not each.erased):
             members = frozenset(content.present_holders)
             if holders.own not in members:
                 raise LedgerError(Code.NOT_A_READER, str(content.reference))
             download = Download(session, holders, content.reference, members, seconds)
-            self.last = await _unpacked(download, content)
+            self.last, self.readers = await _unpacked(download, content), content.readers
             self.number = int(content.path.rpartition("/")[2][:4])
-            lines += self.last.splitlines()
+            lines += ((content.path, each) for each in self.last.splitlines())
         return lines
+
+    def discard(self, paths: Iterable[str]) -> None:
+        """Notes that some files are to be erased. None of them gets a line."""
+        self.discarded = sorted(paths)
+        if self._path(self.number) in self.discarded:
+            self.number, self.last = self.number + 1, b""
 
     def sources(self) -> Iterator[Source]:
         """Yields the files that change."""
         for number, lines in self._changed():
             packed = gzip.compress(b"".join(lines), compresslevel=6, mtime=0)
-            path = f"file/{self.folder}/{number:04}.ndjson.gz"
-            yield Source(path, io.BytesIO(packed), len(packed), "application/gzip")
+            yield Source(self._path(number), io.BytesIO(packed), len(packed), "application/gzip")
+
+    def _path(self, number: int) -> str:
+        return f"file/{self.folder}/{number:04}.ndjson.gz"
 
     @property
     def change_count(self) -> int:

@@ -1,12 +1,12 @@
 """The resources that the twin of one Patient or Device has, with all their versions."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 from twinledger.client.connection.session import Session
+from twinledger.client.content.fhir.logs import Log, damaged, parts_of
 from twinledger.client.content.holders import Holders
-from twinledger.client.fhir.logs import Log, damaged, parts_of
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.json_text import json_text, parsed
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, kind_of
@@ -19,6 +19,7 @@ DETAILS: Final = "details"
 """The name of the Patient or Device itself: the folder of its log, and its summary."""
 RESULTS: Final = "results"
 """The name above all of the Observations: their log, their series and the legend of each."""
+FOLDERS: Final = (DETAILS, RESULTS)
 SUBJECT: Final = f"{RESULTS}/subject"
 """The reference in the Observations, if they came before their Patient or Device."""
 LABELS: Final = {"patient": "FHIR-Patient", "device": "FHIR-Device"}
@@ -32,11 +33,13 @@ class Version(NamedTuple):
         name: The name of the resource.
         revision: It counts that name's versions in all twins, from 1.
         resource: None if the Observation has moved to another twin.
+        path: The file that has it; empty until it is stored.
     """
 
     name: str
     revision: int
     resource: Resource | None
+    path: str = ""
 
     def line(self) -> str:
         """Returns its JSON."""
@@ -47,10 +50,10 @@ class Version(NamedTuple):
         return f'{start},"fullUrl":{url},"resource":{self.resource.json}}}'
 
     @classmethod
-    def of(cls, line: dict[str, Any]) -> "Version":
+    def of(cls, line: dict[str, Any], path: str) -> "Version":
         """Reads its JSON."""
         resource = Resource.of(line["resource"], line["fullUrl"]) if "resource" in line else None
-        return cls(str(line["name"]), int(line["revision"]), resource)
+        return cls(str(line["name"]), int(line["revision"]), resource, path)
 
 
 class Dossier:
@@ -64,9 +67,9 @@ class Dossier:
         unreadable: The folders that this identity may not read.
     """
 
-    def __init__(self, twin_id: str, twin: Twin | None) -> None:
+    def __init__(self, twin_id: str, twin: Twin | None, folders: Iterable[str] = FOLDERS) -> None:
         self.twin_id, self.twin = twin_id, twin
-        self.logs = {each: Log(each) for each in (DETAILS, RESULTS)}
+        self.logs = {each: Log(each) for each in folders}
         self.versions = defaultdict[str, list[Version]](list)
         self.unreadable: list[str] = []
 
@@ -75,7 +78,8 @@ class Dossier:
         for folder, log in self.logs.items():
             try:
                 lines = await log.read(session, holders, self.twin, seconds)
-                for version in (Version.of(parsed(each.decode())) for each in lines):
+                versions = (Version.of(parsed(line.decode()), path) for path, line in lines)
+                for version in sorted(versions, key=lambda each: each.revision):
                     self.versions[version.name].append(version)
             except LedgerError as error:
                 if error.code not in (Code.NOT_A_READER, Code.ACCESS_DENIED):
@@ -86,8 +90,8 @@ class Dossier:
 
     @property
     def is_erased(self) -> bool:
-        """Whether a file of a log is erased."""
-        return any(it.erased for folder in self.logs for it in parts_of(self.twin, folder))
+        """Whether a log is erased."""
+        return any(it.erased for folder in self.logs for it in parts_of(self.twin, folder)[-1:])
 
     def present(self) -> Iterator[Resource]:
         """Yields the newest version of each resource that is still here."""
@@ -95,9 +99,24 @@ class Dossier:
         return filter(None, newest)
 
     def add(self, version: Version) -> None:
-        """Adds a version to its log."""
-        self.versions[version.name].append(version)
-        self.logs[folder_of(kind_of(version.name))].added.append(version.line())
+        """Adds a version to its log. An Observation that moves on at once is never stored here."""
+        versions, log = self.versions[version.name], self.logs[folder_of(kind_of(version.name))]
+        while version.resource is None and versions and not versions[-1].path:
+            del log.added[versions.pop().line()]
+        versions.append(version)
+        log.added[version.line()] = None
+
+    def leftovers(self, names: Iterable[str]) -> list[Version]:
+        """Returns the stored versions of those among some Observations that have moved away."""
+        histories = (self.versions.get(each, ()) for each in names)
+        return [it for each in histories for it in each if it.resource and not each[-1].resource]
+
+    def destroy_leftovers(self, names: Collection[str]) -> None:
+        """Discards the files that have `leftovers`, and adds their other lines again."""
+        leftovers, log = {*self.leftovers(names)}, self.logs[RESULTS]
+        log.discard(paths := {each.path for each in leftovers})
+        versions = (it for each in self.versions.values() for it in each if it.path in paths)
+        log.added |= dict.fromkeys(it.line() for it in versions if it not in leftovers)
 
 
 def folder_of(kind: str) -> str:

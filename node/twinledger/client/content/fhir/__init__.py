@@ -1,0 +1,5 @@
+"""FHIR resources as twins store them. `docs/fhir.md` has the format.
+
+Read ``dossiers`` (the resources of one twin), ``logs`` (the private files that hold them), and
+``guards`` (which erasures and changes of readers would leave a copy in those files).
+"""

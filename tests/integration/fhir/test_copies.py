@@ -1,0 +1,159 @@
+"""No erasure, removal of a reader, retention or move leaves a copy in the stored resources."""
+
+import gzip
+
+import pytest
+
+from tests.support.cli.commands import invoke
+from tests.support.exchange.fhir import NINE, identifier, observation, patient, write_ndjson
+from tests.support.exchange.fhir_clinic import Clinic
+from tests.support.lengths import only_full
+from twinledger.client import Code, LedgerError, LedgerWarning, Permission, Role
+from twinledger.client.content.fhir import logs
+from twinledger.client.correcting.corrector import SeriesCorrector
+from twinledger.client.importing.fhir import steps
+
+INSURER = ["member:insurer"]
+MISFILED = observation(note=[{"text": "accession 99"}])
+MOVED = observation(of="Patient/p2", status="corrected")
+
+
+def device(version, of):
+    meta = {"versionId": str(version)}
+    return {"resourceType": "Device", "id": "d1", "meta": meta, "patient": of}
+
+
+def every_version(ledger, twin_id):
+    """Returns the text of all versions of a twin's files that a holder still serves."""
+    twin, text = ledger.twins.get(twin_id), b""
+    for content in (each for each in twin.contents if each.path.startswith("file/")):
+        for number in range(1, content.number + 1):
+            try:
+                text += gzip.decompress(
+                    b"".join(ledger.content.stream(twin_id, content.path[5:], number=number))
+                )
+            except LedgerError as error:
+                if error.code not in (Code.CONTENT_NOT_FOUND, Code.CONTENT_ERASED):
+                    raise
+    return text.decode()
+
+
+def test_a_part_of_the_results_or_details_is_neither_erased_nor_unshared_nor_expires(clinic):
+    clinic.load(patient(), observation(), readers=INSURER)
+    twin, content = clinic.twins()["p1"], clinic.ledger.content
+    for name in (twin.private_series[0].name, "telemetry", "reported/results", "reported/details"):
+        whole = "details" if "details" in name else "results"
+        with pytest.raises(LedgerError, match=f"twin erase {twin.id} {whole} "):
+            content.erase(twin.id, name)
+        with pytest.raises(LedgerError, match=f"twin unshare {twin.id} {whole} member:insurer"):
+            content.unshare(twin.id, name, INSURER)
+    with pytest.raises(LedgerError, match="only the samples"):
+        content.share(twin.id, "telemetry/results", keep="30d")
+    assert clinic.twins()["p1"].version == twin.version
+
+
+def test_a_reader_of_one_series_alone_can_lose_it(clinic):
+    clinic.load(observation())
+    twin = clinic.twins()["p1"]
+    name = twin.private_series[0].name
+    clinic.ledger.access.grant(twin.id, INSURER[0], [Permission.READ])
+    clinic.ledger.content.share(twin.id, f"telemetry/{name}", INSURER)
+    clinic.ledger.content.unshare(twin.id, name, INSURER)
+    assert clinic.twins()["p1"].private_series[0].bindings[-1].present_readers == ("member:clinic",)
+
+
+def test_a_models_retention_stops_an_import(clinic):
+    clinic.ledger.models.make_private("FHIR-Patient", keep="10y")
+    try:
+        with pytest.raises(LedgerError, match="FHIR-Patient would destroy only the samples"):
+            clinic.plan(observation())
+    finally:
+        clinic.ledger.models.end_private("FHIR-Patient")
+
+
+@pytest.mark.parametrize(
+    "of", [{"reference": "Patient/p1"}, *only_full([{"identifier": identifier("7")[0]}])]
+)
+def test_a_patient_is_erased_only_once_no_device_has_that_patient(site, clinic, of):
+    clinic.load(device(1, of))
+    clinic.load(patient(identifier=identifier("7")), patient("p2"))
+    twins = clinic.twins()
+    done = invoke("twin", "erase", twins["p1"].id, "--all", "--profile", site.profile_file())
+    assert f"twin erase {twins['d1'].id} details" in done.output
+    assert "for good" not in done.output, "it asks before it refuses"
+    clinic.ledger.content.erase(twins["p2"].id, everything=True)
+    clinic.load(device(2, {}))
+    with pytest.warns(LedgerWarning, match=f"earlier version of the Device {twins['d1'].id}"):
+        clinic.ledger.content.erase(twins["p1"].id, everything=True)
+
+
+@pytest.mark.parametrize("full_bytes", [logs.FULL_BYTES, *only_full([1])])
+def test_a_moved_result_is_destroyed_for_the_former_patients_readers(
+    site, clinic, monkeypatch, full_bytes
+):
+    monkeypatch.setattr(logs, "FULL_BYTES", full_bytes)
+    other = observation("o2", 70, effectiveDateTime=NINE)
+    clinic.load(MISFILED, other, readers=INSURER)
+    clinic.load(other | {"status": "amended"}, readers=INSURER)
+    twin_id = clinic.twins()["p1"].id
+    assert "accession 99" in every_version(site.client("insurer"), twin_id)
+    clinic.load(MOVED)  # the other patient has other readers
+    assert "accession 99" not in every_version(site.client("insurer"), twin_id)
+    assert clinic.export("out.ndjson", site.client("insurer"))[0].read_text().count("amended") == 1
+    clinic.load(MISFILED, other, observation("o3", 50), readers=INSURER)
+    assert (clinic.samples(), clinic.samples("p2")) == ([(8, 50), (9, 70)], [(8, 61)])
+
+
+def test_a_result_that_moves_within_one_import_never_reaches_the_former_patient(clinic):
+    clinic.load(MISFILED, MOVED)
+    assert not any(each.erased for twin in clinic.twins().values() for each in twin.contents)
+    assert not any(
+        "accession" in every_version(clinic.ledger, it.id) for it in clinic.twins().values()
+    )
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("step", [(SeriesCorrector, "run"), (steps, "destroy_leftovers")])
+def test_the_same_file_completes_an_interrupted_move(clinic, monkeypatch, step):
+    async def fail(*_):
+        raise LedgerError(Code.CONNECTION_LOST)
+
+    clinic.load(MISFILED)
+    with monkeypatch.context() as patch:
+        patch.setattr(*step, fail)
+        with pytest.raises(LedgerError, match="IMPORT_INCOMPLETE"):
+            clinic.load(MOVED)
+    clinic.load(observation("o2", 70, effectiveDateTime=NINE))
+    clinic.load(MOVED)
+    assert (clinic.samples(), clinic.samples("p2")) == ([(9, 70)], [(8, 61)])
+    assert "accession 99" not in every_version(clinic.ledger, clinic.twins()["p1"].id)
+
+
+@pytest.mark.full
+def test_an_old_file_does_not_bring_back_a_result_of_a_patient_who_was_erased(clinic):
+    clinic.load(MISFILED)
+    clinic.load(MOVED)
+    clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
+    assert clinic.plan(MISFILED, skip_refused=True).new.total == 0
+
+
+@pytest.mark.full
+def test_an_identity_that_may_not_erase_moves_no_result(site, clinic):
+    site.admit("clinic/feed", Role.DEVICE)
+    clinic.load(MISFILED)
+    for twin_id in (clinic.twins()["p1"].id, "fhir-clinic-key"):
+        clinic.ledger.access.grant(
+            twin_id, "identity:clinic/feed", [Permission.READ, Permission.WRITE]
+        )
+    with pytest.raises(LedgerError, match="may erase"):
+        Clinic(site.client("clinic/feed"), clinic.folder, clinic.source).plan(MOVED).check()
+
+
+def test_no_list_of_refusals_keeps_a_files_name_unless_it_is_asked_for(site, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    file = write_ndjson(tmp_path / "Ada_Lovelace.ndjson", observation(status="done"))
+    command = "import", file, "--for", *INSURER, "--yes", "--profile", site.profile_file()
+    assert "--refused" in invoke(*command).output
+    assert [*tmp_path.glob("*.csv")] == []
+    invoke(*command, "--refused", "list.csv")
+    assert (tmp_path / "list.csv").stat().st_mode & 0o077 == 0
