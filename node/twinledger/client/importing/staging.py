@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.client.importing.accounts import Accounts
+from twinledger.client.importing.design_versions import Version, version_of
 from twinledger.client.importing.findings import Problems, cause_of, value_text
 from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.routes import Route
@@ -104,6 +105,7 @@ class Staging:
     Attributes:
         documents: The DTDL documents, by name.
         designs: The building models, by file.
+        versions: The version of each of those files.
         copies: Where their files are kept, if they are to be attached.
         standard_entries: The entries that a `Standard` turns into records.
         twins: The entries of each twin. A twin may stand in several rows or files.
@@ -136,6 +138,7 @@ class Staging:
         self.spool: Spool = Spool()
         self.documents: dict[str, bytes] = {}
         self.designs: dict[str, Design] = {}
+        self.versions: dict[str, Version] = {}
         self.copies: TemporaryFolder | None = None
         self.standard_entries: list[StandardEntry] = []
         self.twins: dict[str, list[TwinEntry]] = {}
@@ -237,6 +240,8 @@ class Staging:
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
 
     def _add_design(self, design: Design) -> None:
+        with errors_naming(Path(design.file), Code.FILE_UNREADABLE):
+            self.versions[design.file] = version_of(design.path)
         if self.copies:  # an unpacked file is soon deleted, and any other may change
             name = re.sub(r"[^\w .-]", "_", design.base_name, flags=re.ASCII)[-100:].strip(". ")
             copy = self.copies.path / str(len(self.designs)) / (name or "model")
