@@ -3,6 +3,7 @@
 import gzip
 import json
 import zipfile
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -39,10 +40,10 @@ def links(ledger, twin_id):
 def test_a_revision_changes_only_what_differs_and_lists_it(command, model, ledger):
     first = walls("a", "b", "c", "d", "e") | {"f": {"Width": 200, "Rating": 30}}
     assert "begins the design house" in command("import", model("house.ifc", first), "-y").stdout
-    ledger.twins.create("sensor")
+    ledger.twins.create("group-of-sensors")
     ledger.submit(
         operations.update_twin(model.id("f"), set={"built": True}),
-        operations.relate(model.id("f"), "isContainedIn", "sensor"),
+        operations.relate(model.id("f"), "isContainedIn", "group-of-sensors"),
     )
     versions = {each: ledger.twins.get(model.id(each)).version for each in "ab"}
     second = walls("a", "b", "d", "g") | {"e": {"Width": 240}, "f": {"Width": 200}}
@@ -55,7 +56,7 @@ def test_a_revision_changes_only_what_differs_and_lists_it(command, model, ledge
     assert versions == {each: ledger.twins.get(model.id(each)).version for each in "ab"}
     kept = ledger.twins.get(model.id("f"))
     assert (kept.reported["built"], "ifc/sets/Wall/Rating" in kept.reported) == (True, False)
-    assert ("isContainedIn", "sensor") in links(ledger, kept.id)
+    assert ("isContainedIn", "group-of-sensors") in links(ledger, kept.id)
     assert links(ledger, model.id("d")) == {("isContainedIn", model.id("first floor"))}
     assert ledger.twins.get(model.id("c")).reported["ifc/removed"] is True
     assert not links(ledger, model.id("c"))
@@ -63,7 +64,9 @@ def test_a_revision_changes_only_what_differs_and_lists_it(command, model, ledge
 
     (back,) = ledger.imports.plan("house.ifc").revisions
     assert (names_of(back.added), names_of(back.removed)) == (["c"], ["first floor", "g"])
-    ledger.imports.load("house.ifc")
+    with pytest.raises(LedgerError, match=r"was imported before, and .* has house_v2\.ifc since"):
+        ledger.imports.load("house.ifc")
+    ledger.imports.load("house.ifc", on_conflict="write")
     assert "ifc/removed" not in ledger.twins.get(model.id("c")).reported
     assert links(ledger, model.id("c")) == {("isContainedIn", model.id("ground floor"))}
 
@@ -82,7 +85,8 @@ def test_the_models_of_two_trades_share_a_storey_and_leave_each_other_alone(mode
 
 def test_another_building_in_a_file_of_the_same_name_removes_nothing(model, ledger):
     ledger.imports.load(model("model.ifc", walls("a", "b")))
-    (revision,) = ledger.imports.plan(model("model.ifc", walls("x", "y"))).revisions
+    Path("model.ifc").write_text(ifc_text("another building", walls("a", "b")))
+    (revision,) = ledger.imports.plan("model.ifc").revisions
     assert (revision.is_new, revision.removed) == (True, ())
 
 
@@ -97,6 +101,134 @@ def test_a_part_of_a_design_is_taken_for_a_revision_only_if_the_user_says_so(
     assert len(json.loads(done.stdout)["plan"]["revisions"][0]["removed"]) == 7
     ledger.imports.load("wing.ifc", design="tower")
     assert not ledger.imports.plan("wing.ifc").new.total
+
+
+def test_a_copy_under_another_name_is_no_revision_unless_the_user_says_so(model, ledger):
+    ledger.imports.load(model("arc.ifc", walls(*"abcde")))
+    copy = model("steel.ifc", walls(*"abcd", "x"))
+    with pytest.raises(LedgerError, match=r"FILE_AMBIGUOUS.*6 of the 7 elements of the design arc"):
+        ledger.imports.plan(copy)
+    ledger.imports.load(copy, design="steel")
+    for file, name in (("steel rev B.ifc", "steel"), ("ARC_2027-01.ifc", "arc")):
+        assert ledger.imports.plan(model(file, walls(*"abcde", "x"))).revisions[0].name == name
+
+
+def test_a_file_with_renewed_ids_does_not_begin_a_second_design_of_its_name(model, ledger):
+    plan = ledger.imports.plan(model("mill.ifc", walls("a", "b")))
+    ledger.imports.run(plan)
+    with pytest.raises(LedgerError, match="FILE_AMBIGUOUS"):
+        ledger.imports.plan(model("mill.ifc", walls("x", "y")))
+    Path("mill.ifc").write_text(ifc_text("renewed", walls("a", "b")))
+    with pytest.raises(LedgerError, match=r"FILE_AMBIGUOUS.*0 of the 4"):
+        ledger.imports.plan("mill.ifc", design="mill")
+    (revision,) = ledger.imports.plan("mill.ifc", design=plan.revisions[0].design).revisions
+    assert len(revision.removed) == 4
+
+
+def test_an_older_export_does_not_revert_a_design_unasked(command, model, ledger):
+    ledger.imports.load(model("loft.ifc", walls("a"), exported="2026-05-01T10:00:00+02:00"))
+    older = model("loft.ifc", walls("a", width=100), exported="2026-05-01T07:00:00")
+    error = command("import", older, "-y").stderr
+    assert "exported at 2026-05-01T07:00:00, but the design loft has" in error
+    assert "--on-conflict write" in error
+    model("loft.ifc", walls("a", width=300), exported="2026-05-01T09:00:00Z")
+    assert ledger.imports.load("loft.ifc").recorded.properties == 2
+
+
+def test_skipping_a_refused_object_does_not_remove_it(model, ledger):
+    path = Path(model("silo.ifc", walls("a", "b", "c")))
+    ledger.imports.load(path)
+    path.write_text(path.read_text().replace(model.id("c"), "damaged"))
+    with pytest.raises(LedgerError, match=r"lacks 1 element, .* may be in what is refused"):
+        ledger.imports.load(path, skip_refused=True)
+
+
+def test_an_element_passes_to_another_design_of_the_firm_that_still_has_it(model, ledger):
+    ledger.imports.load(model("shell.ifc", walls("a", "b", "c", "d"), upstairs="d"))
+    ledger.imports.load(model("pipes.ifc", walls("x", "y"), upstairs="y"))
+    plan = ledger.imports.plan(model("shell.ifc", walls("a", "b", "c")))
+    assert names_of(plan.revisions[0].removed) == ["d"]
+    assert f"first floor ({model.id('first floor')}): the design pipes still has it" in str(plan)
+    ledger.imports.run(plan)
+    assert not ledger.imports.plan("shell.ifc").new.total
+    (revision,) = ledger.imports.plan(model("pipes.ifc", walls("x", "y"))).revisions
+    assert names_of(revision.removed) == ["first floor"]
+
+
+def test_an_element_may_move_between_two_files_of_one_import(model, ledger):
+    ledger.imports.load(model("east.ifc", walls(*"abcd")), model("west.ifc", walls(*"wxyz")))
+    files = model("east.ifc", walls(*"abc")), model("west.ifc", walls(*"wxyz", "d", width=300))
+    assert ledger.imports.load(*files).recorded.removed_twins == 0
+    assert ledger.twins.get(model.id("d")).reported["ifc/sets/Wall/Width"] == 300
+    assert not ledger.imports.plan(*files).new.total
+
+
+def test_an_element_stays_as_long_as_the_design_of_another_firm_has_it(model, ledger, layout):
+    ledger.imports.load(model("frame.ifc", walls("a", "b", "c", "d"), upstairs="d"))
+    identity = layout.identity(f"{layout.members[1]}/admin")
+    with connect_sync(profile=layout.profile, identity=identity) as other:
+        other.imports.load(model("wires.ifc", walls("x", "y"), upstairs="y"))
+        assert ledger.imports.load(model("frame.ifc", walls(*"abc"))).recorded.removed_twins == 1
+        assert not other.imports.plan("wires.ifc").new.total
+        other.imports.load(model("wires.ifc", walls("x", "y")))
+        assert ledger.imports.load("frame.ifc").recorded.removed_twins == 1
+        plan = other.imports.plan(model("wires.ifc", walls("x", "y", "z"), upstairs="y"))
+        assert [each.code for each in plan.warnings] == ["ELEMENT_REMOVED"]
+        other.imports.run(plan)
+    ledger.imports.load("frame.ifc")
+    assert "ifc/removed" not in ledger.twins.get(model.id("first floor")).reported
+
+
+def turtle(file, name, namespace, *lines):
+    brick = "@prefix b: <https://brickschema.org/schema/Brick#> ."
+    return file(f"@prefix : <{namespace}> .", brick, *lines, name=name)
+
+
+PLANT = ":AHU a b:AHU .", ":T a b:Sensor .", ":AHU b:hasPoint :T .", ":T b:value 1 ."
+
+
+def test_turtle_removes_nothing_unasked_since_it_may_be_cut_short(file, ledger):
+    write = partial(turtle, file, "plant.ttl", "urn:acme:plant#")
+    ledger.imports.load(write(*PLANT, ":Fan a b:Fan ."))
+    for count, lost in ((4, "1 element of"), (3, "1 value of"), (2, "1 relationship")):
+        with pytest.raises(LedgerError, match=f"IMPORT_CONFLICT.*{lost}.*cut short"):
+            ledger.imports.load(write(*PLANT[:count]))
+    assert ledger.imports.load(write(*PLANT, ":Fan a b:Pump .")).recorded.properties == 2
+    assert ledger.imports.load(write(*PLANT), on_conflict="write").recorded.removed_twins == 1
+
+
+def test_two_buildings_in_one_placeholder_namespace_are_kept_apart(file, ledger):
+    namespace, others = "http://example.com/building#", [f":V{it} a b:VAV ." for it in range(9)]
+    first = turtle(file, "north.ttl", namespace, *PLANT)
+    second = turtle(file, "south.ttl", namespace, *PLANT, *others)
+    with pytest.raises(LedgerError, match="placeholder namespace"):
+        ledger.imports.plan(first, second)
+    ledger.imports.load(first)
+    assert not ledger.imports.plan(first).new.total
+    with pytest.raises(LedgerError, match="placeholder namespace"):
+        ledger.imports.plan(second, design="south")
+    turtle(file, first, namespace, *PLANT[:3], ":T b:value 2 .")
+    with pytest.raises(LedgerError, match="FILE_AMBIGUOUS"):
+        ledger.imports.plan(first)
+    assert names_of(ledger.imports.plan(first, design="north").revisions[0].changed) == ["T"]
+
+
+def test_brick_models_that_share_an_entity_are_one_building_only_if_the_user_says_so(file, ledger):
+    ledger.imports.load(turtle(file, "air.ttl", "urn:acme:depot#", *PLANT, ":A a b:Fan ."))
+    second = turtle(file, "meters.ttl", "urn:acme:depot#", PLANT[0], ":M a b:Meter .", ":N a b:M .")
+    with pytest.raises(LedgerError, match="FILE_AMBIGUOUS"):
+        ledger.imports.plan(second)
+    assert ledger.imports.plan(second, design="meters").revisions[0].shared == 1
+
+
+def test_the_readers_of_a_revision_get_the_right_to_read_and_keep_theirs(model, ledger, layout):
+    plan = ledger.imports.plan(model("byre.ifc", walls("a")))
+    ledger.imports.run(plan)
+    design, reader = plan.revisions[0].design, f"member:{layout.members[1]}"
+    ledger.access.grant(design, reader, [Permission.RELATE])
+    ledger.imports.load(model("byre.ifc", walls("a", width=300)), attach_for=[reader])
+    rights = [(it.path, it.permissions) for it in ledger.access.policy(design).rules]
+    assert rights == [("", Permission.RELATE), ("file/model.ifc", Permission.READ)]
 
 
 def test_a_list_of_twins_shows_the_names_of_elements(command, model, ledger):
@@ -114,7 +246,7 @@ def test_a_value_may_gain_a_unit_and_lose_it_again(model, ledger):
     )
     for text, path in ((plain, "Width"), (with_unit, "Width/m"), (plain, "Width")):
         Path("hut.ifc").write_text(text)
-        ledger.imports.load("hut.ifc")
+        ledger.imports.load("hut.ifc", on_conflict="write")
         values = ledger.twins.get(model.id("a")).reported
         assert [each for each in values if "Width" in each] == [f"ifc/sets/Wall/{path}"]
 

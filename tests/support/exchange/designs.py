@@ -7,7 +7,7 @@ def guid(project, name):
     return "0" + sha256(f"{project} {name}".encode()).hexdigest()[:21]
 
 
-def ifc_text(project, walls, upstairs="", storey="ground floor"):
+def ifc_text(project, walls, upstairs="", storey="ground floor", exported=""):
     """`walls` has each wall's properties by its name. `upstairs` names some of them."""
     lines = []
 
@@ -30,7 +30,7 @@ def ifc_text(project, walls, upstairs="", storey="ground floor"):
         add("RELDEFINESBYPROPERTIES", f"has {name}", f"({wall}),{properties}")
     for floor, parts in floors.items():
         add("RELCONTAINEDINSPATIALSTRUCTURE", f"in {floor}", f"({','.join(parts)}),{floor}")
-    head = "FILE_DESCRIPTION((''),'2;1');\nFILE_NAME('','',(''),(''),'','','');"
+    head = f"FILE_DESCRIPTION((''),'2;1');\nFILE_NAME('','{exported}',(''),(''),'','','');"
     head += "\nFILE_SCHEMA(('IFC4'));"
     data = "\n".join(f"#{number}={line};" for number, line in enumerate(lines, 1))
     return f"ISO-10303-21;\nHEADER;\n{head}\nENDSEC;\nDATA;\n{data}\nENDSEC;\nEND-ISO-10303-21;\n"

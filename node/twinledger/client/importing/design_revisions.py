@@ -48,6 +48,7 @@ class DesignRevision:
         removed: Those that it no longer has.
         unchanged: The number of the design's other elements.
         shared: The number of its elements that belong to other designs, and stay as they are.
+        kept: Those that it no longer has, and that stay because another design has them.
     """
 
     file: str
@@ -59,10 +60,17 @@ class DesignRevision:
     removed: tuple[ElementChange, ...]
     unchanged: int
     shared: int
+    kept: tuple[ElementChange, ...] = ()
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether the file differs from its design."""
+        return bool(self.added or self.changed or self.removed)
 
     def lines(self) -> Iterator[str]:
         """Yields the lines of the plan."""
         kinds = {"added": self.added, "changed": self.changed, "removed": self.removed}
+        kinds |= {"kept": self.kept} if self.kept else {}
         design = f"the design {self.name} (twin {self.design})"
         shared = f"; {self.shared:,} more belong to other designs" if self.shared else ""
         if self.is_new:

@@ -41,7 +41,6 @@ _DEFINITION: Final = re.compile(
 """The classes of things that belong to an ontology, such as owl:Class or qudt:Unit."""
 _DEFINING: Final = re.compile(r"http://www\.w3\.org/(2000/01/rdf-schema#sub|ns/shacl#)")
 _RESERVED: Final = frozenset({"class", "iri", "design", "removed"})
-_PLACEHOLDER: Final = re.compile(r"example|^(urn:|https?://)(ex|bldg|building|my_?building)\W*$")
 _NESTING_MAX: Final = 3
 
 
@@ -148,8 +147,8 @@ class _Graph:
         counts = Counter(terms.split(each)[0] for each in sorted(self._entities))
         [(namespace, _)] = counts.most_common(1)
         text = f"<{printable(namespace[:200])}NAME> is the twin {terms.twin_prefix(namespace)}NAME"
-        if _PLACEHOLDER.search(namespace):
-            text += "; change this namespace if another building has it too, or they share twins"
+        if terms.is_placeholder(namespace):
+            text += "; change this namespace if another building may have it too"
         return Note(f"{self._position}: {text}")
 
     def _twin(self, iri: str) -> Iterator[Record]:

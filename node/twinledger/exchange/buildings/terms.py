@@ -19,6 +19,10 @@ _OTHER_VOCABULARY: Final = re.compile(
     r"https?://(?:www\.w3\.org|data\.ashrae\.org|schema\.org|purl\.org/dc|w3id\.org/rec)(?:[/#]|$)"
     r"|https://brickschema\.org/(?:extension/|schema/(?:[\d.]+/)?Brick\b)"
 )
+_PLACEHOLDERS: Final = re.compile(
+    r"urn|https?|www|com|org|net|edu|ttl|buildsys|brickschema|schema|ontolog(y|ies)|ns|examples?|ex"
+    r"|test|demo|sample|localhost|(my)?(bldg|building|site|model)s?|my|brick"
+)
 _DIGEST_DIGITS: Final = 8
 _RELATIONSHIPS: Final = {
     "isPartOf": ("hasPart",),
@@ -52,6 +56,12 @@ def split(iri: str) -> tuple[str, str]:
 def is_brick(iri: str) -> bool:
     """Returns whether this is a term of any version of Brick, or of RealEstateCore."""
     return bool(_BRICK.match(iri))
+
+
+@lru_cache(maxsize=1024)
+def is_placeholder(namespace: str) -> bool:
+    """Returns whether no word of a namespace names a firm or a building, as in tutorials."""
+    return all(map(_PLACEHOLDERS.fullmatch, re.findall(r"[^\W_]+", namespace.lower())))
 
 
 def is_vocabulary(iri: str) -> bool:

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from tests.support.exchange.step_files import below, read_model
+from twinledger.exchange.buildings import terms
 from twinledger.exchange.records import Fate, Item, Tally, TwinEntry
 from twinledger.ledger.errors import LedgerError
 
@@ -80,6 +81,16 @@ def test_one_name_in_two_namespaces_gives_two_twins_and_a_placeholder_is_noted(t
     assert "change this namespace" not in model.notes
     model = read_model(tmp_path, PREFIXES + "<http://example.com#AHU1> a brick:AHU .")
     assert "change this namespace" in model.notes
+
+
+def test_a_namespace_is_a_placeholder_if_none_of_its_words_names_anything():
+    bare = (
+        "urn:bldg/",
+        "http://example.org/building/",
+        "http://buildsys.org/ontologies/my_building#",
+    )
+    named = "http://example.org/tower#", "http://buildsys.org/ontologies/bldg11#", "urn:acme:site#"
+    assert [it for it in (*bare, *named) if terms.is_placeholder(it)] == [*bare]
 
 
 def test_order_prefixes_and_the_labels_of_blank_nodes_change_nothing(tmp_path):

@@ -2,8 +2,10 @@
 
 A design has a twin of its own, whose index lists its elements. Each element names the one design
 that may change it: the first that brought it. An element that a revision lacks is marked as
-removed and not retired, since a retirement is final and the next revision may have it again.
+removed and not retired, since a retirement is final and the next revision may have it again. It
+stays while another design has it.
 
 Read in this order: ``index`` (the design's twin), ``choosing`` (which design a file revises),
-``revision`` (what changes), ``links`` (its relationships) and ``attachment`` (the file itself).
+``revision`` (what changes), ``links`` (its relationships), ``doubts`` (whether the file may be
+old or incomplete) and ``attachment`` (the file itself).
 """

@@ -11,14 +11,13 @@ from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.designs.revision import Revision
+from twinledger.client.importing.designs.revision import Revision, author_of, role_of
 from twinledger.client.importing.plan import Choices
 from twinledger.client.importing.standard import Client
-from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.ledger.content.reference import FILE
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.ledger.names import member_of
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Permission
 
@@ -78,24 +77,33 @@ async def plan_attachment(
             comparison.present["files"] += 1
             return None
     comparison.new["files"] += 1
-    if design.twin is None:
-        await _plan_grants(client, comparison, revision, readers)
     comparison.notes.append(f"{revision.position}: attached as {name}, for {', '.join(readers)}")
+    await _plan_grants(client, comparison, revision, readers, seconds)
     return Attachment(design.id, name, path)
 
 
 async def _plan_grants(
-    client: Client, comparison: Comparison, revision: Revision, readers: tuple[str, ...]
+    client: Client,
+    comparison: Comparison,
+    revision: Revision,
+    readers: tuple[str, ...],
+    seconds: float | None,
 ) -> None:
-    """Lets the readers see a new design's twin, if the importer may grant that."""
-    author = IdentityName(client.writer.sender.signer().identity)
-    raw = await client.reads.state_record(identity_key(author))
-    if IdentityRecord.decode(author, raw or b"").role is Role.ADMIN:
-        for reader in readers:
-            if reader != f"member:{member_of(author)}":
-                right = operations.rule(reader, [Permission.READ])
-                grant = operations.put_rule(revision.design.id, right)
-                revision.plan(comparison, grant, revision.design.id, "properties", 0)
+    """Lets the readers see the design's twin, if the importer is an admin of its owner."""
+    design, member = revision.design, member_of(author_of(client))
+    if (design.twin and design.twin.owner != member) or await role_of(client) is not Role.ADMIN:
+        return
+    rules = (await client.reads.policy(design.id, seconds)).rules if design.twin else ()
+    file_path = f"{FILE}/{_NAMES[revision.file.design.top]}"
+    for reader in readers:
+        its = [it for it in rules if it.subject.text == reader and it.path in ("", file_path)]
+        is_decided = any(Permission.READ in each.permissions for each in its)
+        # A grant would replace the one at its path, and a denial is the owner's decision.
+        free = [each for each in ("", file_path) if all(it.path != each for it in its)]
+        if reader != f"member:{member}" and free and not is_decided:
+            right = operations.rule(reader, [Permission.READ], path=free[0])
+            revision.plan(comparison, operations.put_rule(design.id, right), design.id, "files", 0)
+            comparison.notes.append(f"{reader} gets the right to read {free[0] or design.id}")
 
 
 def _chunk_hashes(path: Path) -> bytes:

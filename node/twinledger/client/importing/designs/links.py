@@ -5,6 +5,7 @@ that. The others then lead to a group, and the group to the storey, so a trace s
 A relationship that the ledger has stays as it is, whether or not it leads through a group.
 """
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from itertools import count
@@ -17,6 +18,7 @@ from twinledger.client.records.twins import TwinSummary
 
 GROUP_LABEL: Final = "Group"
 _GROUP: Final = "group-"
+_GROUP_ID: Final = re.compile(rf"{_GROUP}[0-9a-f]{{16}}-\d+")
 
 
 class Group(NamedTuple):
@@ -79,7 +81,7 @@ class Links:
 
 def is_group(link: Link) -> bool:
     """Returns whether a stored relationship leads to a group."""
-    return link[2].startswith(_GROUP)
+    return bool(_GROUP_ID.fullmatch(link[2]))
 
 
 def stored_links(existing: Mapping[str, TwinSummary], sources: Collection[str]) -> Iterator[Link]:

@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.importing.comparison import Comparison, Write, identity
@@ -15,12 +15,16 @@ from twinledger.client.importing.designs.choosing import (
     choose_design,
     design_files,
     likeness,
+    refuse_placeholders,
 )
+from twinledger.client.importing.designs.doubts import stop_if_doubtful
 from twinledger.client.importing.designs.index import (
     DesignIndex,
+    design_ids,
     design_path,
     marks_of,
     removed_path,
+    shared_elements,
 )
 from twinledger.client.importing.designs.links import (
     GROUP_LABEL,
@@ -36,12 +40,40 @@ from twinledger.client.importing.twin_comparison import bare_entry
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.packing import Cost
+from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.exchange.records import Fate, Item, Position, TwinEntry
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import relationship_name, twin_name
+from twinledger.ledger.names import IdentityName, member_of
+from twinledger.ledger.roles import Role
 
 _SHARED_VALUES: Final = "values of elements that belong to another design, where they differ"
 _SHARED_LINKS: Final = "relationships from elements that belong to another design"
+_UNSEEN: Final = (
+    "this identity may not read every design, so another firm's may still have a removed element."
+    " If an admin imports this file too, such elements stay."
+)
+
+
+class Holder(NamedTuple):
+    """Another design that has an element: its twin, its name and its owner."""
+
+    id: str
+    name: str
+    member: str
+
+
+def author_of(client: Client) -> IdentityName:
+    """Returns who imports."""
+    return IdentityName(client.writer.sender.signer().identity)
+
+
+async def role_of(client: Client) -> Role:
+    """Returns the importer's role."""
+    author = author_of(client)
+    raw = await client.reads.state_record(identity_key(author))
+    return IdentityRecord.decode(author, raw or b"").role
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +83,14 @@ class Revision:
     Attributes:
         own: The file's elements that this design may change.
         gone: The design's elements that the file lacks, also those that are marked so already.
+        kept: Those that it lacks as well, but another design has.
     """
 
     file: DesignFile
     design: DesignIndex
     own: set[str]
     gone: list[str]
+    kept: dict[str, Holder]
     links: Links
 
     @property
@@ -91,6 +125,8 @@ class Revisions:
     ) -> None:
         self._client, self._seconds = client, timeout_seconds
         self._staging, self._existing = staging, existing
+        self._files: dict[str, tuple[DesignIndex, DesignFile]] = {}
+        self._sees_all = True
         self.revisions: list[Revision] = []
 
     async def _look_up(self, twin_ids: Collection[str]) -> None:
@@ -104,13 +140,17 @@ class Revisions:
             LedgerError: FILE_AMBIGUOUS; BAD_REQUEST for two versions of one design.
         """
         for file in design_files(self._staging):
-            design = await choose_design(file, asked, self._existing, self._look_up)
-            for other in self.revisions:
-                is_alike = 2 * likeness(other.file.elements, file.elements) > 1 and not design.twin
-                if other.design.id == design.id or is_alike or asked:
-                    files = f"{other.position} and {file.design.file}"
+            reads = self._client.reads
+            design = await choose_design(file, asked, self._existing, self._look_up, reads)
+            for its_id, (_, other) in self._files.items():
+                is_alike = 2 * likeness(other.elements, file.elements) > 1 and not design.twin
+                refuse_placeholders(file, set() if its_id == design.id else other.elements)
+                if its_id == design.id or is_alike or asked:
+                    files = f"{other.design.file} and {file.design.file}"
                     detail = f"{files} would be one design; import one after the other"
                     raise LedgerError(Code.BAD_REQUEST, detail)
+            self._files[design.id] = design, file
+        for design, file in self._files.values():
             self.revisions.append(await self._revision(file, design))
         incoming = await self._incoming()
         for each in self.revisions:
@@ -119,16 +159,15 @@ class Revisions:
 
     async def _revision(self, file: DesignFile, design: DesignIndex) -> Revision:
         staging, existing, top = self._staging, self._existing, file.design.top
-        marks = {each: marks_of(existing.get(each), top) for each in file.elements}
-        own = {it for it, (owner, is_gone) in marks.items() if is_gone or owner in ("", design.id)}
+        own = {each for each in file.elements if self._may_take(design, each, top)}
         own.difference_update(*(each.own for each in self.revisions))
         refused = {*staging.refused_twins, *staging.stand_ins} - file.elements
         await self._look_up(absent := design.elements - file.elements - refused)
-        gone = [
-            each
-            for each in sorted(absent)
-            if marks_of(existing.get(each), top)[0] == design.id and not existing[each].retired
-        ]
+        left = {it for it in absent if marks_of(existing.get(it), top)[0] == design.id}
+        left = {each for each in left if not existing[each].retired}
+        gone = left.difference(*(other.elements for _, other in self._files.values()))
+        kept = await self._holders(gone)
+        gone -= kept.keys()
         # Other people's relationships have other names, or lead to other twins.
         stated = design.elements - refused
         stored = {
@@ -137,8 +176,32 @@ class Revisions:
             if each in file.links
             or (each[1] in design.relationships and (each[2] in stated or is_group(each)))
         }
-        links = Links(design.id, [each for each in file.links if each[0] in own], stored)
-        return Revision(file, design, own, gone, links)
+        links = stored_links(existing, kept)
+        stored.update(it for it in links if it[1] in design.relationships and it[2] in gone)
+        wanted = [each for each in file.links if each[0] in own]
+        return Revision(file, design, own, sorted(gone), kept, Links(design.id, wanted, stored))
+
+    def _may_take(self, design: DesignIndex, twin_id: str, top: str) -> bool:
+        """Returns whether an element is a design's, or nobody's once this import is done."""
+        owner, is_gone = marks_of(self._existing.get(twin_id), top)
+        is_given_up = owner in self._files and twin_id not in self._files[owner][1].elements
+        is_free = is_gone and self._existing[twin_id].owner == member_of(author_of(self._client))
+        return is_free or is_given_up or owner in ("", design.id)
+
+    async def _holders(self, elements: set[str]) -> dict[str, Holder]:
+        """Returns for some elements another design whose latest file has them."""
+        holders, reads = dict[str, Holder](), self._client.reads
+        if not elements:
+            return holders
+        self._sees_all = await role_of(self._client) is Role.ADMIN
+        for design_id in await design_ids(reads):
+            if design_id not in self._files:
+                twin = await reads.complete_twin(design_id)
+                holder = Holder(design_id, str(twin.reported.get("name")), twin.owner)
+                for each in elements & shared_elements(twin):
+                    if each not in holders or holder.member == self._existing[each].owner:
+                        holders[each] = holder
+        return holders
 
     async def _incoming(self) -> Counter[str]:
         """Returns how many relationships lead to each twin, once the removed ones are gone."""
@@ -210,20 +273,47 @@ class Revisions:
             summary = self._summary(comparison, each)
             design, file = each.design, each.file
             names = {name for _, name, _ in file.links}
-            index = [*design.additions(file.design.base_name, file.elements, names)]
-            if index[1:] or summary.added or summary.changed or summary.removed:
+            index = [*design.changes(file.elements, names, file.elements - each.own)]
+            size = len(file.elements)
+            if index or summary.has_changes or (summary.kept and size != design.size):
+                heading = design.heading(file.design.base_name, size, file.version)
+                each.plan(comparison, heading, design.id, "properties" if design.twin else "twins")
                 for operation in index:
-                    kind = "twins" if operation.HasField("create_twin") else "properties"
-                    number = int(operation is index[0])
-                    each.plan(comparison, operation, design.id, kind, number)
+                    each.plan(comparison, operation, design.id, "properties", 0)
+                stop_if_doubtful(comparison, file, design, summary, len(each.links.removed))
             for link in each.links.removed:
                 operation = operations.unrelate(*link)
                 each.plan(comparison, operation, link[0], "removed_relationships")
             for element in summary.removed:
-                mark = {removed_path(file.design.top): True}
-                operation = operations.update_twin(element.id, set=mark)
+                removal = {removed_path(file.design.top): True}
+                operation = operations.update_twin(element.id, set=removal)
                 each.plan(comparison, operation, element.id, "removed_twins")
+            self._plan_kept(comparison, each)
+            comparison.warnings += self._warnings(each, summary)
             comparison.revisions.append(summary)
+
+    def _plan_kept(self, comparison: Comparison, revision: Revision) -> None:
+        top = revision.file.design.top
+        for twin_id, holder in sorted(revision.kept.items()):
+            twin = self._existing[twin_id]
+            # The design of another member would lack the right to change it.
+            mark = {design_path(top): holder.id} if holder.member == twin.owner else {}
+            removal = [removed_path(top)] if marks_of(twin, top)[1] else []
+            if mark or removal:
+                operation = operations.update_twin(twin_id, set=mark, delete=removal)
+                revision.plan(comparison, operation, twin_id, "properties")
+
+    def _warnings(self, revision: Revision, summary: DesignRevision) -> Iterator[Finding]:
+        if summary.removed and not self._sees_all:
+            yield Finding("DESIGNS_UNSEEN", _UNSEEN, twin=summary.design)
+        taken = (each.own for each in self.revisions)
+        for twin_id in sorted(revision.file.elements.difference(*taken)):
+            owner, is_gone = marks_of(self._existing.get(twin_id), revision.file.design.top)
+            if is_gone:
+                text = f"{ElementChange(twin_id, self._name(twin_id))} is marked as removed by"
+                text += f" {owner}. An admin of its owner restores it by importing that again."
+                yield Finding("ELEMENT_REMOVED", text, twin=twin_id)
+                return
 
     def _summary(self, comparison: Comparison, revision: Revision) -> DesignRevision:
         top, links = revision.file.design.top, revision.links
@@ -253,6 +343,10 @@ class Revisions:
             removed=tuple(ElementChange(it, self._name(it)) for it in gone),
             unchanged=unchanged,
             shared=len(revision.file.elements - revision.own),
+            kept=tuple(
+                ElementChange(it, self._name(it), (f"the design {holder.name} still has it",))
+                for it, holder in sorted(revision.kept.items())
+            ),
         )
 
     def _name(self, twin_id: str) -> str:

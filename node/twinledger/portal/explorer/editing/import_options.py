@@ -84,7 +84,7 @@ OPTIONS: Final = {
     "for": _Option("Make its series private, for", "insurer, clinic/nurse"),
     "keep": _Option("Destroy private readings after", "30d or 10y"),
     "design": _Option("Design that an IFC or Brick file begins or revises"),
-    "attach_for": _Option("Attach that file, for", "contractor, engineer"),
+    "attach_for": _Option("Attach an IFC or Brick file, for", "contractor, engineer"),
     "party": _Option("Members for EPCIS parties", "urn:epc:id:pgln:4012345.00000=carrier"),
     "source": _Option("Public name of the system that FHIR files come from"),
     "ignore_rules": _Option("Make series private that rules read", "", _YES),
@@ -95,7 +95,7 @@ TAGS: Final = "Table of tags"
 _LABELS: Final = {key: each.label for key, each in OPTIONS.items()} | {"tags": TAGS}
 _OF_ONE_COLUMN: Final = {"id", "quality", *(key for key in OPTIONS if key.endswith("_column"))}
 _MENTION: Final = re.compile(
-    r"(\badd )?(?<![\w-])--([a-z-]+)(?: (?:COL|NAME|FILE|TEXT|VALUE)\b(?!=))?"
+    r"(\badd )?(?<![\w-])--([a-z-]+)(?: (?:COL|NAME|FILE|READER|TEXT|VALUE)\b(?!=))?"
 )
 _BEFORE_A_VALUE: Final = re.compile(r" (?!(?:with|or|and|as|for)\b)\S")
 

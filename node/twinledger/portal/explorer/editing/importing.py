@@ -11,7 +11,7 @@ from typing import Final
 
 from nicegui import ui
 
-from twinledger.client import ImportResult
+from twinledger.client import ImportPlan, ImportResult
 from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestion, Inquiry
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
@@ -34,7 +34,14 @@ FILE_BYTES_MAX: Final = 50_000_000
 _TAGS_BYTES_MAX: Final = 10_000_000
 _LINES_MAX: Final = 200
 _REPORTING_S: Final = 0.3
-_LIBRARIES: Final = {"xlsx": "python_calamine", "Parquet": "pyarrow", "AAS": "basyx"}
+_LIBRARIES: Final = {
+    "xlsx": ("python_calamine", "exchange"),
+    "Parquet": ("pyarrow", "exchange"),
+    "AAS": ("basyx", "exchange"),
+    "IFC": ("ifcopenshell", "ifc"),
+    "Brick": ("rdflib", "brick"),
+}
+"""The formats that need a library, each with its extra."""
 _ADVICE: Final = {
     Code.MISSING_EXTRA: "Ask the mirror's operator to install it, or save a table as CSV.",
     Code.FILE_AMBIGUOUS: "Fill in the fields above, and show the plan again.",
@@ -251,8 +258,10 @@ class _ImportPage:
         causes = [each.cause for each in (*plan.refusals, *plan.conflicts)]
         deciding = _DECIDING.get(obstacle.code, []) if obstacle else []
         advised = [it for each in (*causes, *plan.notes) for it in advised_options(each)]
-        self._draw_options(texts, [*advised, *deciding])
         is_listed = obstacle and obstacle.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT)
+        if obstacle and (options := advised_options(obstacle)) == ["on_conflict"]:
+            is_listed, deciding = False, options  # it is about a building model as a whole
+        self._draw_options(texts, [*advised, *deciding])
         answers = plan.answers if is_listed else ()
         with self._outcome, elements.card("The plan", classes="stack"):
             _lines(str(plan).splitlines(), {it for it in plan.notes if it.startswith("  ")})
@@ -306,7 +315,7 @@ class _ImportPage:
                 if texts.get("public"):  # that was said of this file only
                     self._draw_options({**texts, "public": ""}, [])
                 with self._outcome.clear():
-                    _result(result)
+                    _result(result, planned.plan)
 
 
 def _subject(texts: forms.Fields) -> list[list[str]]:
@@ -320,28 +329,31 @@ def _source(upload: Upload) -> Source:
 
 def _formats() -> str:
     """Returns the formats that this installation reads, and how to get the others."""
-    missing = [name for name, library in _LIBRARIES.items() if find_spec(library) is None]
+    missing = {name: extra for name, (it, extra) in _LIBRARIES.items() if find_spec(it) is None}
     tables = ", ".join(
         each
         for each in ("CSV or other text", "xlsx", "xls", "ods", "Parquet")
         if each not in missing
     )
-    others = " or Ditto" if "AAS" in missing else ", Ditto or AAS"
+    others = (it for it in ("Ditto", "AAS", "IFC", "Brick", "EPCIS", "FHIR") if it not in missing)
     offer = (
-        f"A table ({tables}; also in gz or zip), DTDL, a file of Azure Digital Twins{others},"
-        f" or an export, of up to {words.size(FILE_BYTES_MAX)}."
+        f"A table ({tables}; also in gz or zip), DTDL, a file of Azure Digital Twins,"
+        f" {', '.join(others)}, or an export, of up to {words.size(FILE_BYTES_MAX)}."
     )
     hint = f" The mirror's operator can add other formats ({', '.join(missing)})"
-    return f"{offer}{hint} with the extra exchange." if missing else offer
+    extras = " or ".join(dict.fromkeys(missing.values()))
+    return f"{offer}{hint} with the extra {extras}." if missing else offer
 
 
 def _problem(error: LedgerError) -> None:
     step = _ADVICE.get(error.code) or advice.next_step(error)
-    is_of_rows = error.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT)
-    if is_of_rows and error.next_step != LedgerError(error.code).next_step:
+    is_of_file = error.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT, Code.FILE_AMBIGUOUS)
+    has_own_step = error.next_step != LedgerError(error.code).next_step
+    if has_own_step and (is_of_file or advised_options(error)):
         step = in_words(error.next_step)
     if error.code is Code.MISSING_EXTRA:  # its message has a command for the operator's machine
-        error = LedgerError(error.code, "this file needs the extra exchange")
+        extra = error.detail.removesuffix(" extra").rpartition(" ")[2]
+        error = LedgerError(error.code, f"this file needs the extra {extra}")
     elements.alarm(in_words(error.message), f"{step} ({error.code})")
 
 
@@ -358,7 +370,7 @@ def _lines(lines: list[str], aligned: Collection[str] = ()) -> None:
                 elements.line(" · ".join(map(in_words, rest)))
 
 
-def _result(result: ImportResult) -> None:
+def _result(result: ImportResult, plan: ImportPlan) -> None:
     with elements.card("Done", classes="stack"):
         with elements.line(f"Recorded {result.recorded}"):
             if result.transactions:
@@ -371,5 +383,8 @@ def _result(result: ImportResult) -> None:
         if result.rejections:
             elements.alarm("The ledger rejected a part of it.")
             _lines([*map(str, result.rejections)])
+        for revision in plan.revisions:
+            with elements.line():
+                elements.link(f"Show the design {revision.name}", f"/twins/{revision.design}")
         with elements.line():
             elements.link("Show the twins", "/twins")
