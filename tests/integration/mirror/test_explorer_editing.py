@@ -14,7 +14,7 @@ import openpyxl
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.support.exchange.designs import ifc_text
+from tests.support.exchange.designs import guid, ifc_text
 from tests.support.mirror.accessibility import axe  # noqa: F401 - fixture
 from tests.support.mirror.browser import (  # noqa: F401 - fixtures
     LAPTOP,
@@ -577,17 +577,22 @@ def test_an_answer_stays_chosen_when_another_sheet_has_its_question(ana, tmp_pat
 @full
 def test_a_building_model_is_imported_and_an_older_export_needs_a_decision(ana, tmp_path):
     main = ana.page.locator("main")
-    for width, day in ((200, "02"), (100, "01")):
+    for walls, day in (("abc", "02"), ("ab", "01")):
         ana.open("/import")
         expect(main).to_contain_text("IFC, Brick, EPCIS, FHIR")
-        text = ifc_text(tmp_path.name, {"a": {"Width": width}}, exported=f"2026-05-{day}T10:00:00")
+        values = {each: {"Width": 200} for each in walls}
+        text = ifc_text(tmp_path.name, values, exported=f"2026-05-{day}T10:00:00")
         plan_of(ana, tmp_path / "porch.ifc", text)
-        if width == 100:
+        if day == "01":
             expect(ana.page.get_by_role("alert")).to_contain_text("was exported at 2026-05-01")
             ana.field("On a conflict").select_option("write")
             ana.press("Show the plan")
         ana.page.get_by_role("button", name="Record").click()
         expect(ana.page.get_by_role("link", name="Show the design porch")).to_be_visible()
+    ana.open(f"/twins/{guid(tmp_path.name, 'c')}")
+    expect(main).to_contain_text("removed from its design")
+    ana.open(f"/twins/{guid(tmp_path.name, 'a')}")
+    expect(main).to_contain_text("ground floor")
 
 
 def plan_of(ana, file, *lines):

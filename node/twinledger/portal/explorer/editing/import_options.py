@@ -102,7 +102,7 @@ _BEFORE_A_VALUE: Final = re.compile(r" (?!(?:with|or|and|as|for)\b)\S")
 
 def in_words(message: str) -> str:
     """Returns a message of the import that names fields instead of options."""
-    previous = ""
+    previous, message = "", message.removesuffix(", which --json lists")
 
     def label(match: re.Match[str]) -> str:
         nonlocal previous

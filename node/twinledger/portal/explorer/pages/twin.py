@@ -48,6 +48,7 @@ from twinledger.portal.web.principals import can_sign
 _CHARTS_MAX: Final = 3
 _NAME_LENGTH_MAX: Final = 80
 _HISTORY_PAGE: Final = 7
+_REMOVED: Final = ("reported/ifc/removed", "reported/brick/removed")
 _Values: TypeAlias = tuple[TwinDetail | None, list[ContentDetail], Rights]
 
 
@@ -142,6 +143,8 @@ async def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
             elements.text(f"Id: {twin.id}", "badge exact")
         if twin.retired:
             elements.retired_mark()
+        if any(it.value is True for it in map(twin.values.get, _REMOVED) if it):
+            elements.badge("removed from its design", "attention")
         if twin.model:
             elements.model_link(model.kind, twin.model, "badge")
         if twin.successor:

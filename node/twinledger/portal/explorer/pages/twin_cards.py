@@ -14,7 +14,7 @@ from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Scope
-from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading import consortium, twins
 from twinledger.mirror.reading.answers import Link, PrivateSummary, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.series.arrivals import LATE_US
@@ -37,6 +37,7 @@ _JSON_MAX: Final = 2_000
 _LINKS_MAX: Final = 10
 _GROUPS_MAX: Final = 6
 _NAMED_MAX: Final = 4
+_NAME_LENGTH_MAX: Final = 80
 _RULES_MAX: Final = 10
 _TRACED_MAX: Final = 1_000
 
@@ -233,6 +234,7 @@ class Surroundings(NamedTuple):
 
     twin: TwinDetail
     groups: list[LinkGroup]
+    names: dict[str, str]
     upstream: Graph
     impact: Graph
     protocol: int
@@ -246,7 +248,10 @@ def surroundings(view: View, twin: TwinDetail) -> Surroundings:
     ]
     scope = Scope(twins=_TRACED_MAX, time_us=twin.time_us)
     graphs = queries.upstream(view, twin.id, scope), queries.impact(view, twin.id, scope)
-    return Surroundings(twin, groups, *graphs, consortium.protocol_in_force(view))
+    ends = {end for each in groups for it in each.links for end in (it.source_id, it.target_id)}
+    points = twins.values_at(view, "reported/name", twin_ids=sorted(ends), time_us=twin.time_us)
+    names = {key: it.value for key, it in points.items() if isinstance(it.value, str)}
+    return Surroundings(twin, groups, names, *graphs, consortium.protocol_in_force(view))
 
 
 def _groups(
@@ -280,8 +285,8 @@ def connections(visit: Visit, around: Surroundings, at: str) -> None:
 def _group(visit: Visit, around: Surroundings, group: LinkGroup, at: str) -> None:
     is_cut = around.twin.more_incoming and around.twin.incoming[-1].name == group.links[0].name
     at_least = "at least " if is_cut and group.is_incoming else ""
-    twins = at_least + phrases.plural(group.total, "twin")
-    source, target = (twins, "this twin") if group.is_incoming else ("this twin", twins)
+    count = at_least + phrases.plural(group.total, "twin")
+    source, target = (count, "this twin") if group.is_incoming else ("this twin", count)
     elements.note(f"{source} → {group.name} → {target}").set(title=group.links[0].name)
     for link in group.links:
         other = link.source_id if group.is_incoming else link.target_id
@@ -289,6 +294,8 @@ def _group(visit: Visit, around: Surroundings, group: LinkGroup, at: str) -> Non
         with elements.line(classes="apart"):
             with elements.line():
                 elements.twin_link(other, at, retired=retired)
+                if (name := around.names.get(other)) and name != other:
+                    elements.note(shortened(name, _NAME_LENGTH_MAX))
                 if link.properties is None:
                     elements.note("Its properties are left out: there are too many.")
                 elif link.properties:
