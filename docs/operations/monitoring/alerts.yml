@@ -168,6 +168,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The Kafka connector reports {{ $labels.code }}. See docs/connectors/kafka.md."
+      - alert: TwinledgerConnectorProblem
+        expr: twinledger_outbox_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An MQTT or OPC UA connector reports {{ $labels.code }}. Run `twinledger connect status`."
+      - alert: TwinledgerOpcuaGap
+        expr: twinledger_opcua_last_gap_timestamp_seconds > 0 and time() - twinledger_opcua_last_gap_timestamp_seconds < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: Values of an OPC UA server may be missing. `twinledger connect status` lists the gaps.
       - alert: TwinledgerBackupOld
         expr: time() - twinledger_node_backup_timestamp_seconds > 2 * 86400
         for: 30m

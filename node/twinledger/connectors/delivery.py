@@ -5,7 +5,7 @@ starts here, after a crash or a lost connection, first settles the stored one.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -26,7 +26,7 @@ from twinledger.client.internal.writing import (
 from twinledger.connectors.backlog import Backlog
 from twinledger.connectors.courier import DETAILED_MAX, LEDGER, QUIET_SECONDS, RowCourier, run_of
 from twinledger.connectors.history import settled_height
-from twinledger.connectors.private_rows import PrivateRows
+from twinledger.connectors.private_rows import PrivateRows, TellingMarks
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Row
 from twinledger.connectors.store import OnDisk, Pending, Store
@@ -51,7 +51,7 @@ class Delivery(RowCourier):
         max_age_seconds: float,
         is_untyped: Callable[[Row], bool],
         copies: int,
-        telling_marks: Callable[[], Mapping[str, bytes]],
+        telling_marks: TellingMarks,
     ) -> None:
         super().__init__(problems, one_by_one, is_untyped)
         self._store = store

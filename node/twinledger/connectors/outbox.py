@@ -26,6 +26,7 @@ from twinledger.client.internal.writing import (
 )
 from twinledger.connectors.courier import LEDGER
 from twinledger.connectors.delivery import Delivery
+from twinledger.connectors.private_table import Series
 from twinledger.connectors.problems import Problem, Problems, log_problem
 from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row, privacy_of
 from twinledger.connectors.store import Status, Store, request_retry
@@ -137,7 +138,7 @@ class Outbox:
         """Returns whether the values of a row's subject were read from text that states no type."""
         return False
 
-    def _telling_marks(self) -> Mapping[str, bytes]:
+    def _telling_marks(self, _gone: Mapping[Series, Iterable[range]], /) -> Mapping[str, bytes]:
         """Returns the marks that an erasure deletes, since they could tell a reading's value."""
         return {}
 

@@ -31,6 +31,9 @@ _ERASED_STEP: Final = (
     " their source, or have the twin's owner share the series again."
 )
 
+TellingMarks = Callable[[Mapping[Series, list[range]]], Mapping[str, bytes]]
+"""Returns the marks that could tell a value of these erased or expired periods."""
+
 
 class PrivateRows:
     """The private rows of one store, for one connection.
@@ -89,7 +92,7 @@ class PrivateRows:
             self._has_destroyed = True
             self._report(len(rows), rows[-1].subject)
 
-    async def sweep(self, marks: Callable[[], Mapping[str, bytes]]) -> None:
+    async def sweep(self, marks: TellingMarks) -> None:
         """Now and then erases in the whole file, also the `marks` that could tell a value."""
         if time.monotonic() < self._sweep_at:
             return
@@ -102,8 +105,8 @@ class PrivateRows:
                 await self._terms.refresh(by_twin(series))
             gone = gone_periods(self._terms, series)
             if new := {key: it for key, it in gone.items() if store.private.erased.get(key) != it}:
-                await self._erase(new, marks())
-            elif (gone or self._has_destroyed) and (telling := marks()):
+                await self._erase(new, marks(gone))
+            elif (gone or self._has_destroyed) and (telling := marks(gone)):
                 await self._destroy_marks(telling)
             self._problems.resolve(_ERASED, quiet_seconds=2 * _SWEEP_SECONDS)
         self._sweep_at = time.monotonic() + _SWEEP_SECONDS

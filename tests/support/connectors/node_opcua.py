@@ -71,7 +71,7 @@ class NodeOpcua:
 
         def has_all() -> bool:
             positions = read_marks(outbox, "opcua/at/").values()
-            count = sum(isinstance(each, int) and each >= newest_us for each in positions)
+            count = sum(each[0] >= newest_us for each in positions)
             return count == VARIABLES_OF_A_MACHINE * self._machines
 
         newest_us = self.ticks_us()[-1]

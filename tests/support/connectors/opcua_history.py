@@ -2,6 +2,7 @@
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import patch
 
 from asyncua import ua
 
@@ -12,13 +13,14 @@ from twinledger.connectors.opcua.session import unavailable
 from twinledger.connectors.opcua.settings import VariableMapping
 from twinledger.connectors.opcua.values import change_of, datetime_of, microseconds_of
 from twinledger.connectors.opcua.variables import Variable
+from twinledger.files import platform
 
 START_US = 1_700_000_000 * 10**6
 OVERFLOW = 0x0480
 
 
 def at(second: float) -> int:
-    return START_US + int(second * 10**6)
+    return START_US + round(second * 10**6)
 
 
 def value(second: float, status: str = "Good", *, flags: int = 0, number=None) -> ua.DataValue:
@@ -38,7 +40,7 @@ class Server:
     def __init__(self, *history: ua.DataValue | int, started_us: int = 0) -> None:
         self.history = [value(it) if isinstance(it, int) else it for it in history]
         self.limits = SimpleNamespace(history_nodes=100, history_points=100)
-        self.started_us, self.is_up = started_us, True
+        self.started_us, self.lead_us, self.clock_error, self.is_up = started_us, 0, None, True
         self.refusal = lambda _parameters: None
         self.points: dict[bytes, list[ua.DataValue]] = {}
 
@@ -76,6 +78,7 @@ class Recorder:
     def __init__(self, *names: str) -> None:
         self.names, self.readings, self.marks = names or ("flow",), [], {}
         self.problems = Problems(lambda _: None)
+        self.now_us = platform.now_us()
         self.restart()
 
     def restart(self) -> None:
@@ -93,7 +96,15 @@ class Recorder:
         data = [value(it) if isinstance(it, int) else it for it in values]
         variables = [it for it in self.variables if only in (None, it.mapping.series)]
         changes = {it: [change_of(it, each, at(999)) for each in data] for it in variables}
-        asyncio.run(self.intake.store(changes, History(server or Server(), self.intake).backfill))
+        with patch.object(platform, "now_us", lambda: self.now_us):
+            history = History(server or Server(), self.intake)
+            asyncio.run(self.intake.store(changes, history.backfill))
+
+    def watch_until(self, second: int) -> None:
+        asyncio.run(self.intake.note_watched(self.variables, at(second)))
+
+    def retry(self, server: Server) -> None:
+        asyncio.run(History(server, self.intake).retry(self.variables))
 
     def values(self, name: str = "flow") -> list[float]:
         return [each.value for each in self.readings if each.name == name]

@@ -59,7 +59,7 @@ twinledger connect opcua --config plant.toml
     "--create-twins",
     metavar="KEY",
     type=FILE,
-    help="Only create the twins that are missing, as the identity of this key file, and exit.",
+    help="Only create the missing twins and note their units, with this key file, and exit.",
 )
 @click.option(
     "--check", is_flag=True, help="Only try the settings, the server and the ledger, and exit."
@@ -82,7 +82,7 @@ def opcua(
     if under and not browse:
         raise click.UsageError("--under needs --browse.")
     with needing_extra("opcua"):
-        from twinledger.connectors.opcua import checking, running
+        from twinledger.connectors.opcua import checking, destinations, running
 
     warn_of_spelling(variables_of(Settings, OPCUA_PREFIX))
     settings = load(config)
@@ -90,8 +90,11 @@ def opcua(
         _browse(config, settings, browse, under)
     elif create_twins:
         creator = Identity.load(create_twins, ask_passphrase)
-        twins = platform.run_with_sockets(checking.create_twins(settings, creator))
-        print_answer({"created": twins}, f"Created {plural(len(twins), 'twin')}.")
+        twins, units = platform.run_with_sockets(checking.create_twins(settings, creator))
+        text = f"Created {plural(len(twins), 'twin')}."
+        if units:
+            text += f" Noted {plural(units, 'unit')} in public, under {destinations.UNITS}."
+        print_answer({"created": twins, "units": units}, text)
     elif check:
         results = checking.check(settings, identity_of(config, settings.ledger))
         if not platform.run_with_sockets(print_checks(results)):

@@ -25,6 +25,7 @@ from twinledger.connectors.opcua import settings as opcua_settings
 from twinledger.connectors.opcua.variables import Cause, Gap, read_gaps
 from twinledger.files.extras import needing_extra
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.proofs.wording.phrases import plural
 
 _GAP_ROWS_MAX = 20
@@ -69,7 +70,8 @@ def _print_gaps(gaps: Sequence[Gap]) -> None:
     rows = []
     for (_, cause), own in [*groups.items()][-_GAP_ROWS_MAX:]:
         others = len({(each.twin, each.name) for each in own}) - 1
-        names = f"{own[0].name} of {own[0].twin}" + (f" and {others:,} more" if others else "")
+        names = f"{path_name(own[0].name)} of {twin_name(own[0].twin)}"
+        names += f" and {others:,} more" if others else ""
         period = min(each.after_us for each in own), max(each.before_us for each in own)
         rows.append([*map(time_text, period), names, str(Cause.__members__.get(cause, cause))])
     click.echo(f"\nValues may be missing in {plural(len(gaps), 'gap')}; --json lists each.")

@@ -49,7 +49,7 @@ class _MappedOutbox(Outbox):
     def _is_untyped(self, row: Row, /) -> bool:
         return row.kind != Kind.ANSWER and self._is_bare(row.kind, row.twin, row.name)
 
-    def _telling_marks(self) -> dict[str, bytes]:
+    def _telling_marks(self, _gone: object, /) -> dict[str, bytes]:
         return {key: self._marks[key] for key in confirmed_digests(self, self._marks)}
 
     def _has_bare_mapping(self, kind: str, twin_id: str, path: str) -> bool:

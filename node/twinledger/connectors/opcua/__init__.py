@@ -10,6 +10,7 @@ Read in this order:
     certificates  the connector's certificate, and its trust in the server's
     session       one connection to the server, and its services
     units         the engineering units of variables
+    destinations  what the ledger has: the latest values, and their units
     subscription  asks for the changes of the variables
     running       keeps going through every outage
     browsing      proposes the variables of a settings file

@@ -1,22 +1,24 @@
 """Reads the values that a subscription has missed from the server's history.
 
 A history counts as complete only as far as it shows that: it must reach back to the last stored
-value, and forward to the first live one. Every other stretch becomes a gap.
+value, and forward to the first live one. Every other stretch becomes a gap. If the reason may
+pass, the gap stays open, and shrinks in the same steps that store its values later.
 """
 
+import time
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from asyncua import ua
 from asyncua.ua.status_codes import StatusCodes
 
-from twinledger.connectors import Reading
+from twinledger.connectors import Kind, Reading
 from twinledger.connectors.opcua.intake import Intake
 from twinledger.connectors.opcua.session import Fault, Session
 from twinledger.connectors.opcua.values import Change, change_of, datetime_of
-from twinledger.connectors.opcua.variables import Cause, Variable
+from twinledger.connectors.opcua.variables import Cause, Gap, Phase, Variable
 
 PAGE_VALUES: Final = 200
 _NODES_MAX: Final = 100
@@ -24,8 +26,11 @@ _SPREAD_US: Final = 60 * 10**6
 """How far apart the positions of variables may be that share a request, and so its period."""
 _IDLE_PAGES_MAX: Final = 10
 """A slow server may answer with an empty page, but not for ever."""
-_END_MARGIN_US: Final = 1000
-"""The end of a period is left out, and some servers count in milliseconds."""
+_MILLISECOND_US: Final = 1000
+"""Some histories keep only milliseconds."""
+_PAUSE_SECONDS_MIN: Final = 30.0
+_PAUSE_SECONDS_MAX: Final = 3600.0
+"""Between two tries of open gaps, each of which may hold up the subscription."""
 _NO_VALUE: Final = (StatusCodes.BadBoundNotFound, StatusCodes.BadBoundNotSupported)
 _HOLE: Final = (StatusCodes.BadNoData, StatusCodes.BadDataLost)
 _TOO_MUCH: Final = (
@@ -33,17 +38,48 @@ _TOO_MUCH: Final = (
     StatusCodes.BadResponseTooLarge,
     StatusCodes.BadEncodingLimitsExceeded,
 )
+_PASSING: Final = (
+    0,  # no answer
+    StatusCodes.BadTimeout,
+    StatusCodes.BadRequestTimeout,
+    StatusCodes.BadServerTooBusy,
+    StatusCodes.BadTcpServerTooBusy,
+    StatusCodes.BadTooManyOperations,
+    StatusCodes.BadResourceUnavailable,
+    StatusCodes.BadOutOfMemory,
+    StatusCodes.BadOutOfService,
+    StatusCodes.BadInternalError,
+    StatusCodes.BadUnexpectedError,
+    StatusCodes.BadCommunicationError,
+    StatusCodes.BadNoCommunication,
+    StatusCodes.BadNotConnected,
+    StatusCodes.BadNoContinuationPoints,
+    StatusCodes.BadContinuationPointInvalid,
+)
 
 
 class _Stretch:
-    """The history of one variable, from its position to a live value."""
+    """The history of one variable: from its position to a live value, or that of an open gap."""
 
-    def __init__(self, variable: Variable, end: Change, intake: Intake, started_us: int) -> None:
-        self.variable, self.end, self.point = variable, end, b""
-        self.is_finished = False
-        self.reached_us = variable.known_us
+    def __init__(
+        self, variable: Variable, end: Change | Gap, intake: Intake, session: Session
+    ) -> None:
+        self.variable, self.point, self.is_finished = variable, b"", False
+        self._intake, self._is_retry = intake, isinstance(end, Gap)
+        if isinstance(end, Gap):
+            start_us, self.end_us, self._outage_us = end.previous_us, end.before_us, end.after_us
+        else:
+            start_us, self.end_us = variable.known_us, end.time_us
+            # A source that delivers late may have had older values still to come.
+            is_prompt = end.time_us > variable.watched_us and not variable.lags
+            is_known = is_prompt and not session.clock_error
+            self._outage_us = intake.outage_start(variable, end.time_us) if is_known else 0
+        self.reached_us = start_us
         """The values up to this time are stored, or lie in a gap."""
-        self._intake, self._started_us = intake, started_us
+        self._ends_well = isinstance(end, Gap) or isinstance(end.outcome, Reading)
+        is_recent = session.started_us - session.lead_us > variable.watched_us
+        self._started_us = session.started_us if is_recent or session.clock_error else 0
+        """When the server started, unless the variable has been watched since."""
         self._doubt: Cause | None = Cause.HISTORY_SHORT
         """The reason why values may be missing just after `reached_us`."""
         self._stored_us = self.reached_us
@@ -67,7 +103,12 @@ class _Stretch:
         if change.status in _NO_VALUE or not change.time_us:
             return
         self._seen_us = max(self._seen_us, change.time_us)
-        if change.time_us >= self.end.time_us:
+        for edge_us in (
+            (self._stored_us, self.end_us) if change.time_us % _MILLISECOND_US == 0 else ()
+        ):
+            if abs(change.time_us - edge_us) < _MILLISECOND_US:  # the same value, rounded
+                change = change._replace(time_us=edge_us)
+        if change.time_us >= self.end_us:
             self._has_ended |= change.status not in _HOLE
         elif change.status in _HOLE:
             self._doubt = Cause.HISTORY_SHORT
@@ -78,18 +119,31 @@ class _Stretch:
             self._doubt = None
 
     def _reach(self, time_us: int) -> None:
-        if time_us > self.reached_us:
-            was_down = self.reached_us < self._started_us <= time_us
-            if cause := Cause.SERVER_DOWN if was_down else self._doubt:
-                self._intake.note_gap(self.variable, self.reached_us, time_us, cause)
-            self.reached_us, self._doubt = time_us, None
+        if time_us <= self.reached_us:
+            return
+        previous_us, cause = self.reached_us, self._doubt
+        if previous_us < self._started_us <= time_us and cause is not Cause.HISTORY_FAILED:
+            cause = Cause.SERVER_DOWN
+        self._intake.note_read(self.variable, previous_us, time_us)
+        if cause:
+            after_us = self._outage_us if previous_us < self._outage_us < time_us else previous_us
+            self._intake.note_gap(self.variable, previous_us, range(after_us, time_us), cause)
+        self.reached_us, self._doubt = time_us, None
 
-    def finish(self, failure: Cause | None = None) -> None:
-        """Notes the gap before the live value, if there is one."""
+    def finish(self) -> None:
+        """Notes the gap before the end, if there is one."""
         # A history need not have a value that is not good, so then its end cannot be checked.
-        is_short = not self._has_ended and (self.point or isinstance(self.end.outcome, Reading))
-        self._doubt = failure or (Cause.HISTORY_SHORT if is_short else self._doubt)
-        self._reach(self.end.time_us)
+        if not self._has_ended and (self.point or self._ends_well):
+            self._doubt = Cause.HISTORY_SHORT
+        self._reach(self.end_us)
+        self.is_finished = True
+
+    def fail(self, status: int) -> None:
+        """Notes the rest as a gap. A property's is final, as its values must keep their order."""
+        may_pass = status in _PASSING and self.variable.kind is Kind.SAMPLE
+        self._doubt = Cause.HISTORY_FAILED if may_pass else Cause.NO_HISTORY
+        if not (may_pass and self._is_retry):
+            self._reach(self.end_us)
         self.is_finished = True
 
 
@@ -101,11 +155,25 @@ class History:
         limits = session.limits
         self._nodes_max = min(_NODES_MAX, limits.history_nodes, limits.history_points)
         self._has_bounds = True
+        self._retry_at, self._pause_seconds = 0.0, _PAUSE_SECONDS_MIN
 
     async def backfill(self, ends: Mapping[Variable, Change]) -> None:
         """See `Backfill`."""
-        started_us = self._session.started_us
-        stretches = (_Stretch(*each, self._intake, started_us) for each in ends.items())
+        await self._fill(ends.items())
+
+    async def retry(self, variables: Iterable[Variable]) -> None:
+        """Tries the open gaps again, at growing intervals."""
+        usable = (it for it in variables if it.phase is not Phase.BEHIND and not it.has_other_unit)
+        if not (gaps := [(each, gap) for each in usable for gap in each.open_gaps()]):
+            self._retry_at, self._pause_seconds = 0.0, _PAUSE_SECONDS_MIN
+        elif time.monotonic() >= self._retry_at:
+            await self._fill(gaps)
+            await self._intake.commit()
+            self._retry_at = time.monotonic() + self._pause_seconds
+            self._pause_seconds = min(2 * self._pause_seconds, _PAUSE_SECONDS_MAX)
+
+    async def _fill(self, ends: Iterable[tuple[Variable, Change | Gap]]) -> None:
+        stretches = (_Stretch(*each, self._intake, self._session) for each in ends)
         waiting = deque(sorted(stretches, key=lambda each: each.reached_us))
         while waiting:
             group = self._next_group(waiting)
@@ -117,7 +185,8 @@ class History:
                     self._nodes_max = len(group) // 2
                 else:
                     for each in (*group, *waiting):
-                        each.finish(Cause.NO_HISTORY)
+                        if not each.is_finished:
+                            each.fail(fault.status)
                     return
             waiting.extendleft(each for each in reversed(group) if not each.is_finished)
 
@@ -126,6 +195,8 @@ class History:
         while waiting and len(group) < self._nodes_max:
             if abs(waiting[0].reached_us - group[0].reached_us) > _SPREAD_US:
                 break
+            if any(each.variable is waiting[0].variable for each in group):
+                break  # a server may keep one continuation point for a node
             group.append(waiting.popleft())
         for each in group:
             each.point = b""
@@ -133,10 +204,11 @@ class History:
 
     async def _read(self, group: list[_Stretch]) -> None:
         """Follows one request's continuation points. Some stretches may then need another."""
+        start_us = min(each.reached_us for each in group)
         details = ua.ReadRawModifiedDetails(
             IsReadModified=False,
-            StartTime=datetime_of(min(each.reached_us for each in group)),
-            EndTime=datetime_of(max(each.end.time_us for each in group) + _END_MARGIN_US),
+            StartTime=datetime_of(start_us - start_us % _MILLISECOND_US),
+            EndTime=datetime_of(max(each.end_us for each in group) + _MILLISECOND_US),  # left out
             NumValuesPerNode=PAGE_VALUES,
             ReturnBounds=self._has_bounds,
         )
@@ -147,7 +219,7 @@ class History:
                 if result.StatusCode.is_bad():
                     stretch.point = b""
                     if not self._can_retry(result.StatusCode.value, details, len(group)):
-                        stretch.finish(Cause.NO_HISTORY)
+                        stretch.fail(result.StatusCode.value)
                 elif not stretch.take(result):
                     stretch.finish()
             await self._intake.commit()

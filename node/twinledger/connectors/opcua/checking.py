@@ -8,8 +8,13 @@ from asyncua import ua
 from asyncua.ua.attribute_ids import AttributeIds
 
 from twinledger.client import Identity, Ledger, connect, operations
-from twinledger.client.internal.reading import for_each
-from twinledger.connectors.fitting import model_unit
+from twinledger.connectors.opcua.destinations import (
+    UNITS,
+    Destination,
+    ledger_of,
+    look_up,
+    unit_error,
+)
 from twinledger.connectors.opcua.session import Session, batches, open_session
 from twinledger.connectors.opcua.settings import Settings
 from twinledger.connectors.opcua.subscription import Subscription
@@ -23,9 +28,8 @@ from twinledger.proofs.wording.phrases import plural
 
 Result: TypeAlias = tuple[str, str | LedgerError]
 
-_TIMEOUT_SECONDS: Final = 10.0
 _FAULTS_LISTED: Final = 10
-_TWINS_PER_TRANSACTION: Final = 50
+_OPERATIONS_PER_TRANSACTION: Final = 50
 _HISTORY_READ: Final = 1 << ua.AccessLevel.HistoryRead
 
 
@@ -42,9 +46,7 @@ async def check(settings: Settings, identity: Identity) -> AsyncGenerator[Result
     except LedgerError as error:
         yield "the server", error
     try:
-        async with connect(
-            profile=settings.ledger.profile, identity=identity, timeout_seconds=_TIMEOUT_SECONDS
-        ) as ledger:
+        async with ledger_of(settings, identity) as ledger:
             await ledger.consortium()
             yield "the ledger", f"accepts {identity.name}"
             for result in await _check_twins(ledger, settings, variables):
@@ -57,7 +59,8 @@ async def _check_variables(
     session: Session, settings: Settings, variables: Sequence[Variable]
 ) -> list[Result]:
     subscription = await Subscription.create(session, settings.server)
-    faults = await subscription.add(variables)
+    faults = await subscription.give_units(variables)
+    faults |= await subscription.add([each for each in variables if each not in faults])
     usable = [each for each in variables if each not in faults]
     nodes, not_good = [session.node_id(each.mapping.node) for each in usable], 0
     for variable, data in zip(usable, await session.read(nodes), strict=True):
@@ -81,16 +84,23 @@ async def _check_twins(
     ledger: Ledger, settings: Settings, variables: Sequence[Variable]
 ) -> list[Result]:
     results, faults = list[Result](), dict[Variable, LedgerError]()
-    if missing := await _missing_twins(ledger, settings):
+    destinations = await look_up(ledger, variables)
+    if missing := _missing_twins(destinations):
         step = "Create them, as --create-twins does, or let this identity read them."
         error = LedgerError(Code.TWIN_NOT_FOUND, first_few(sorted(missing)), next_step=step)
         results.append(("the twins", error))
-    for variable in variables:
-        if variable.unit and (row := variable.mapping.row()).twin not in missing:
-            try:
-                to_model(variable.unit, await model_unit(ledger, row.twin, row.name))
-            except LedgerError as error:
-                faults[variable] = error
+    for each in destinations:
+        variable = each.variable
+        variable.stored_unit = each.noted_unit
+        try:
+            to_model(variable.unit, each.model_unit)
+        except LedgerError as error:
+            faults[variable] = error
+        if variable.unit and variable.has_other_unit and not each.takes_unit():
+            faults[variable] = unit_error(variable)
+    if count := sum(_lacks_unit(each) for each in destinations if each.twin):
+        remark = f"bare numbers, without a unit in a model or in {UNITS}NAME: {count:,}"
+        results.append(("the units", remark))
     return [*results, *_listed(faults), ("the readings", privacy_remark(settings))]
 
 
@@ -116,27 +126,35 @@ def _listed(faults: Mapping[Variable, LedgerError]) -> Iterator[Result]:
             yield plural(len(more), "more variable"), LedgerError(code)
 
 
-async def _missing_twins(ledger: Ledger, settings: Settings) -> set[str]:
-    missing = set()
-
-    async def look_up(twin_id: str) -> None:
-        try:
-            await ledger.twins.get(twin_id)
-        except LedgerError as error:
-            if error.code is Code.TWIN_NOT_FOUND:
-                missing.add(twin_id)
-            elif error.code is not Code.ACCESS_DENIED:
-                raise
-
-    await for_each({each.row().twin for each in settings.variables}, look_up)
-    return missing
+def _missing_twins(destinations: Sequence[Destination]) -> set[str]:
+    return {each.variable.twin for each in destinations if not (each.twin or each.is_hidden)}
 
 
-async def create_twins(settings: Settings, identity: Identity) -> list[str]:
-    """Creates the twins that the settings name and the ledger lacks, and returns their ids."""
+def _lacks_unit(destination: Destination) -> bool:
+    return bool(destination.variable.unit) and not (
+        destination.model_unit or destination.noted_unit
+    )
+
+
+async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str], int]:
+    """Creates the missing twins, and notes the units of new destinations that have no model.
+
+    Returns:
+        The ids of those twins, and the number of units.
+    """
+    variables = [Variable(each) for each in settings.variables]
+    async with open_session(settings.server) as session:
+        await (await Subscription.create(session, settings.server)).give_units(variables)
     async with connect(profile=settings.ledger.profile, identity=identity) as ledger:
-        await ledger.linearize()
-        missing = sorted(await _missing_twins(ledger, settings))
-        for batch in batches(missing, _TWINS_PER_TRANSACTION):
-            await ledger.submit(*map(operations.create_twin, batch))
-    return missing
+        destinations = await look_up(ledger, variables)
+        missing, units = sorted(_missing_twins(destinations)), []
+        for each in filter(_lacks_unit, destinations):
+            each.resume()
+            variable = each.variable
+            if not (each.has_model or each.is_hidden or variable.latest_us):
+                unit = {UNITS + variable.name: variable.unit}
+                units.append(operations.update_twin(variable.twin, set=unit))
+        changes = [*map(operations.create_twin, missing), *units]
+        for batch in batches(changes, _OPERATIONS_PER_TRANSACTION):
+            await ledger.submit(*batch)
+    return missing, len(units)

@@ -8,7 +8,7 @@ later than the position. Positions are stored with the readings, so a crash chan
 
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from asyncua.ua.status_codes import StatusCodes
@@ -40,6 +40,7 @@ class Intake:
     Attributes:
         counts: The values since the start, by `OUTCOMES`.
         gap_count: The gaps since the start.
+        now_us: When the changes that are being stored had arrived.
     """
 
     def __init__(self, outbox: Outbox) -> None:
@@ -51,11 +52,11 @@ class Intake:
         """The variables whose latest value is not good."""
         self._recovered: dict[Variable, float] = {}
         """Since when their values are good again, by the monotonic clock."""
-        self._now_us = platform.now_us()
+        self.now_us = platform.now_us()
 
     async def store(self, changes: Changes, backfill: Backfill) -> None:
         """Stores what a subscription has reported, after the values that are missing before it."""
-        self._now_us = platform.now_us()
+        self.now_us = platform.now_us()
         self._end_problems()
         while changes:
             runs, rest = {}, {}
@@ -86,38 +87,63 @@ class Intake:
         """Returns whether the history is needed. Where it cannot help, this notes the gap."""
         if variable.phase is Phase.LIVE or not variable.known_us or _is_placeholder(change):
             return False
-        if not _is_good(change):
-            return variable.phase is Phase.BEHIND and change.time_us > variable.known_us
+        is_later, time_us = change.time_us > variable.known_us, change.time_us
+        if not _is_good(change) and (not is_later or time_us == variable.bad_us):
+            return False
+        if variable.has_other_unit:  # the history does not say which of its values have which
+            after_us = self.outage_start(variable, time_us) or variable.known_us
+            period = range(min(after_us, time_us - 1), max(time_us, variable.known_us + 1))
+            variable.close_gaps(0, Cause.UNIT)
+            self.note_gap(variable, variable.known_us, period, Cause.UNIT)
+            return False
         # The history cannot tell which values of a period that came twice are stored.
-        went_back = change.time_us <= variable.known_us or variable.latest_us < variable.highest_us
-        if went_back and variable.latest_us not in (0, change.time_us):
-            times = variable.latest_us, min(change.time_us, variable.known_us)
-            self.note_gap(variable, min(times) - 1, max(times) + 1, Cause.CLOCK)
-        return change.time_us > variable.known_us
+        went_back = not is_later or variable.latest_us < variable.highest_us
+        if _is_good(change) and went_back and variable.latest_us not in (0, time_us):
+            times = variable.latest_us, min(time_us, variable.known_us)
+            period = range(min(times) - 1, max(times) + 1)
+            self.note_gap(variable, period.start, period, Cause.CLOCK)
+        return is_later and variable.phase is Phase.BEHIND
+
+    def outage_start(self, variable: Variable, end_us: int) -> int:
+        """Returns the earliest source time of a change that was missed before this one, or 0.
+
+        It counts back by the outage's length, so it holds whatever the source's clock shows.
+        """
+        is_known = 0 < variable.watched_us < self.now_us
+        return end_us - (self.now_us - variable.watched_us) if is_known else 0
 
     def _take(self, variable: Variable, change: Change) -> None:
         if not isinstance(reading := change.outcome, Reading):
-            if not variable.known_us:  # from now on an outage is a gap
-                variable.highest_us = min(change.time_us, self._now_us)
-                self._changed.add(variable)
-            if not _is_placeholder(change):
-                self.add(variable, change, "live")
-                if variable.phase is Phase.BEHIND:
-                    variable.phase = Phase.WAITING
+            self._take_bad(variable, change)
             return
-        if change.time_us == variable.latest_us:  # also when a status turns good again
-            is_unknown = variable.latest_value is None and variable.phase is not Phase.LIVE
-            is_repeat = is_unknown or reading.value == variable.latest_value
-            variable.latest_value = reading.value
-        else:
-            is_old = bool(variable.latest_us) and change.time_us <= variable.known_us
-            is_repeat = is_old and variable.phase is not Phase.LIVE
-        variable.phase = Phase.LIVE
-        if is_repeat:
+        time_us, is_timed = change.time_us, change.has_source_time
+        if variable.is_repeat(time_us, reading.value, has_source_time=is_timed):
             self.counts["repeat"] += 1
             self._note_recovery(variable)
+            if time_us == variable.latest_us or not is_timed:
+                variable.note_value(reading.value, needs_digest=not is_timed)
         else:
+            if variable.gaps:  # their history would bring this value again
+                variable.close_gaps(time_us, Cause.CLOCK)
+            variable.lags |= variable.phase is Phase.LIVE and time_us < variable.watched_us
             self.add(variable, change, "live")
+        variable.phase, variable.stored_unit = Phase.LIVE, variable.unit
+        self._changed.add(variable)
+
+    def _take_bad(self, variable: Variable, change: Change) -> None:
+        if not _is_placeholder(change):
+            self.add(variable, change, "live")
+        if not variable.known_us:  # from now on an outage is a gap
+            variable.bad_us = min(change.time_us, self.now_us)
+        elif _is_placeholder(change):
+            return
+        elif variable.phase is not Phase.BEHIND or change.time_us > variable.known_us:
+            variable.bad_us = change.time_us
+        elif change.time_us != variable.bad_us:
+            return  # an old time does not show that nothing was missed
+        if variable.phase is Phase.BEHIND:
+            variable.phase = Phase.WAITING
+        self._changed.add(variable)
 
     def add(self, variable: Variable, change: Change, outcome: str) -> None:
         """Adds a value that is not stored yet, or counts it if it is no reading."""
@@ -130,6 +156,10 @@ class Intake:
             self._recovered.pop(variable, None)
             self._problems.report(variable.label, change.outcome)
             return
+        if outcome == "history" and change.time_us < variable.known_us:  # it fills an earlier gap
+            self._readings.append(change.outcome)
+            self.counts[outcome] += 1
+            return
         if not change.has_source_time:
             detail = (
                 f"{variable.label} has no source time, so it gets the server's or the arrival's"
@@ -139,20 +169,37 @@ class Intake:
             detail = f"by {back_us // 60_000_000:,} minutes, for {variable.label}"
             self._problems.report(_VARIABLES, LedgerError(Code.CLOCK_WENT_BACK, detail))
         self._note_recovery(variable)
-        variable.latest_us, variable.latest_value = change.time_us, change.outcome.value
-        if variable.highest_us < change.time_us <= self._now_us + SAMPLE_LEAD_US_MAX:
+        is_vague = not change.has_source_time or change.time_us == variable.latest_us
+        variable.note_value(change.outcome.value, needs_digest=is_vague)
+        variable.latest_us = change.time_us
+        if variable.highest_us < change.time_us <= self.now_us + SAMPLE_LEAD_US_MAX:
             variable.highest_us = change.time_us
         self._readings.append(change.outcome)
         self._changed.add(variable)
         self.counts[outcome] += 1
 
-    def note_gap(self, variable: Variable, after_us: int, before_us: int, cause: Cause) -> None:
+    def note_gap(self, variable: Variable, previous_us: int, period: range, cause: Cause) -> None:
         """Adds a gap, which is stored with the next readings."""
-        variable.add_gap(after_us, before_us, cause, self._now_us)
+        variable.add_gap(previous_us, period, cause, self.now_us)
         self._changed.add(variable)
         self.gap_count += 1
         detail = f"{cause}, for the {variable.subject}"
         self._problems.report(_VARIABLES, LedgerError(Code.READINGS_MISSED, detail))
+
+    def note_read(self, variable: Variable, from_us: int, to_us: int) -> None:
+        """Notes that the values of a period are added, or lie in a new gap."""
+        variable.shorten_gap(from_us, to_us)
+        self._changed.add(variable)
+
+    async def note_watched(self, variables: Iterable[Variable], until_us: int) -> None:
+        """Stores that those that have caught up have missed nothing up to a time."""
+        for variable in variables:
+            if not (
+                variable.phase is Phase.BEHIND or variable.has_other_unit or variable.open_gaps()
+            ):
+                variable.watched_us = until_us
+                self._changed.add(variable)
+        await self.commit()
 
     async def commit(self) -> None:
         """Returns when all that was added is on disk. It waits while the outbox is full."""

@@ -1,39 +1,58 @@
 """Runs the connector, through outages of the server and the ledger."""
 
 import asyncio
+import logging
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from typing import Final, NoReturn
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from twinledger.client import Identity
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.connectors import Outbox, Problem
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.opcua.backfill import History
+from twinledger.connectors.opcua.destinations import ledger_of, look_up, unit_error
 from twinledger.connectors.opcua.intake import Intake
 from twinledger.connectors.opcua.session import Session, open_session
 from twinledger.connectors.opcua.settings import Settings
 from twinledger.connectors.opcua.subscription import Subscription
-from twinledger.connectors.opcua.variables import Variable
+from twinledger.connectors.opcua.variables import Variable, erased_digests
+from twinledger.connectors.private_table import Series
 from twinledger.connectors.problems import OTHERS
+from twinledger.files import platform
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import host_and_port
+from twinledger.proofs.wording.phrases import plural
 
 _SERVER: Final = "the server"
 _CLOCK: Final = "the server's clock"
+_UNPLACED: Final = "variables that are new to the outbox"
 _PAUSE_SECONDS_MIN: Final = 0.1
-_PAUSE_SECONDS_MAX: Final = {
-    Code.OPCUA_UNAVAILABLE: 5.0,
-    Code.OPCUA_REFUSED: 60.0,  # a server may lock an account after many wrong passwords
-    Code.CONFIG_INVALID: 5.0,  # a certificate or password that is just being replaced
+_PAUSES: Final = {
+    Code.OPCUA_UNAVAILABLE: (_PAUSE_SECONDS_MIN, 5.0),
+    Code.OPCUA_REFUSED: (60.0, 60.0),  # a server may lock an account after a few wrong passwords
+    Code.CONFIG_INVALID: (_PAUSE_SECONDS_MIN, 5.0),  # a file that is just being replaced
 }
+"""The shortest and the longest pause before the next connection, in seconds."""
 _STEADY_SECONDS: Final = 5.0
 """How long a connection must last to end a problem."""
 _RETRY_SECONDS: Final = 10.0
 """How often refused variables are tried again: a server that starts may not have them yet."""
+_REVIEW_SECONDS: Final = 30.0
+"""How often it checks the units, stores how long it has watched, and looks for open gaps."""
+_LEDGER_SECONDS: Final = 20.0
+"""How long a new subscription waits for the ledger's answer about some of its variables."""
+
+_logger = logging.getLogger(__name__)
+
+
+class _Outbox(Outbox):
+    def _telling_marks(self, gone: Mapping[Series, Iterable[range]], /) -> dict[str, bytes]:
+        return erased_digests(self._marks, gone)
 
 
 async def run(
@@ -48,7 +67,7 @@ async def run(
         LedgerError: the outbox cannot be used, or the address of the metrics is taken.
     """
     import_deferred()
-    outbox = Outbox(
+    outbox = _Outbox(
         settings.outbox.file,
         profile=settings.ledger.profile,
         identity=identity,
@@ -56,7 +75,7 @@ async def run(
         **settings.outbox.options(),
     )
     async with outbox:
-        connector = _Connector(settings, outbox, on_subscribed)
+        connector = _Connector(settings, identity, outbox, on_subscribed)
         listen = settings.metrics.listen
         async with (
             serving_metrics(
@@ -70,59 +89,137 @@ async def run(
 
 class _Connector:
     def __init__(
-        self, settings: Settings, outbox: Outbox, on_subscribed: Callable[[int], None]
+        self,
+        settings: Settings,
+        identity: Identity,
+        outbox: Outbox,
+        on_subscribed: Callable[[int], None],
     ) -> None:
-        self._server, self._problems = settings.server, outbox.problems
+        self._settings, self._identity, self._problems = settings, identity, outbox.problems
         self._on_subscribed = on_subscribed
         self._variables = [Variable(each, outbox.mark) for each in settings.variables]
         self._intake = Intake(outbox)
-        self._refused: Sequence[Variable] = ()
+        self._absent: Sequence[Variable] = ()
+        """The variables that the subscription lacks."""
+        self._accepted_units: dict[Variable, str] = {}
+        self._asking: asyncio.Task[None] | None = None
+        self._waiting_since_us = 0
+        """When the ledger first failed to give positions."""
         self._is_subscribed, self._pause_seconds = False, _PAUSE_SECONDS_MIN
 
     async def run(self) -> NoReturn:
-        while True:
-            try:
-                async with open_session(self._server) as session:
-                    await self._serve(session)
-            except LedgerError as error:
-                if error.code not in _PAUSE_SECONDS_MAX:
-                    raise
-                self._is_subscribed = False
-                self._problems.report(_SERVER, error)
-                self._pause_seconds = min(2 * self._pause_seconds, _PAUSE_SECONDS_MAX[error.code])
-            await asyncio.sleep(self._pause_seconds)
+        try:
+            while True:
+                await self._connect()
+                await asyncio.sleep(self._pause_seconds)
+        finally:
+            await cancel_and_wait(*filter(None, [self._asking]))
+
+    async def _connect(self) -> None:
+        try:
+            async with open_session(self._settings.server) as session:
+                await self._serve(session)
+        except LedgerError as error:
+            if error.code not in _PAUSES:
+                raise
+            self._is_subscribed = False
+            self._problems.report(_SERVER, error)
+            shortest, longest = _PAUSES[error.code]
+            self._pause_seconds = min(max(shortest, 2 * self._pause_seconds), longest)
 
     async def _serve(self, session: Session) -> NoReturn:
         if session.clock_error:
             self._problems.report(_CLOCK, session.clock_error)
         else:
             self._problems.resolve(_CLOCK)
-        subscription = await Subscription.create(session, self._server)
+        subscription = await Subscription.create(session, self._settings.server)
         history = History(session, self._intake)
-        await self._subscribe(subscription, self._variables)
+        await self._subscribe(subscription, self._variables, _LEDGER_SECONDS)
         self._is_subscribed = True
-        self._on_subscribed(len(self._variables) - len(self._refused))
-        begun_at = tried_at = time.monotonic()
+        self._on_subscribed(len(self._variables) - len(self._absent))
+        begun_at = tried_at = review_at = time.monotonic()
         while True:
             await self._intake.store(await subscription.receive(), history.backfill)
             if time.monotonic() - begun_at >= _STEADY_SECONDS:
                 self._pause_seconds = _PAUSE_SECONDS_MIN
                 self._problems.resolve(_SERVER)
-            if self._refused and time.monotonic() - tried_at >= _RETRY_SECONDS:
+            if time.monotonic() >= review_at:
+                await self._review(subscription, history)
+                review_at = time.monotonic() + _REVIEW_SECONDS
+            if self._absent and time.monotonic() - tried_at >= _RETRY_SECONDS:
                 await session.introduce()
-                await self._subscribe(subscription, self._refused)
+                await self._subscribe(subscription, self._absent, 0)
                 tried_at = time.monotonic()
 
-    async def _subscribe(self, subscription: Subscription, variables: Sequence[Variable]) -> None:
-        refused = await subscription.add(variables)
-        for variable in self._refused:
+    async def _review(self, subscription: Subscription, history: History) -> None:
+        """Most servers do not announce that a unit has changed, so it has to ask."""
+        absent = set(self._absent)
+        await subscription.check_units(
+            [it for it in self._variables if it.unit and it not in absent]
+        )
+        if subscription.complete_us:
+            await self._intake.note_watched(self._variables, subscription.complete_us)
+        await history.retry(self._variables)
+
+    async def _subscribe(
+        self, subscription: Subscription, variables: Sequence[Variable], wait_seconds: float
+    ) -> None:
+        """Adds the variables that are ready. For the others it asks the ledger, for a while."""
+        refused = await subscription.give_units(variables)
+        if unready := [it for it in variables if it not in refused and not self._is_ready(it)]:
+            if self._asking is None or self._asking.done():
+                if self._asking:
+                    self._asking.result()
+                self._asking = asyncio.create_task(self._ask_ledger(unready))
+            await asyncio.wait([self._asking], timeout=wait_seconds)
+        waiting = {each for each in unready if not self._is_ready(each)}
+        refused |= {each: unit_error(each) for each in waiting if each.has_position}
+        ready = [each for each in variables if each not in refused and each not in waiting]
+        refused |= await subscription.add(ready)
+        for variable in self._absent:
             if variable not in refused:
                 self._problems.resolve(variable.label, Code.VARIABLE_UNUSABLE)
         for variable, error in refused.items():
             self._problems.report(variable.label, error)
         if not refused:
             self._problems.resolve(OTHERS, Code.VARIABLE_UNUSABLE)
-        self._refused = [*refused]
+        self._absent = [each for each in variables if each in refused or each in waiting]
+
+    def _is_ready(self, variable: Variable) -> bool:
+        has_fitting_unit = (
+            not variable.has_other_unit or self._accepted_units.get(variable) == variable.unit
+        )
+        return variable.has_position and has_fitting_unit
+
+    async def _ask_ledger(self, variables: Sequence[Variable]) -> None:
+        asked_us, hidden = platform.now_us(), []
+        try:
+            async with ledger_of(self._settings, self._identity) as ledger:
+                destinations = await look_up(ledger, variables)
+            for each in destinations:
+                if not (variable := each.variable).has_position:
+                    each.resume()
+                    variable.bad_us = self._waiting_since_us  # so the wait counts as an outage
+                    hidden += [variable.subject] * each.is_hidden
+                if each.takes_unit():
+                    self._accepted_units[variable] = variable.unit
+        except LedgerError as error:
+            self._waiting_since_us = self._waiting_since_us or asked_us
+            if not all(each.has_position for each in variables):
+                detail = f"they begin when the ledger has said what it has ({error.summary})"
+                step = "If this lasts, check the nodes. The wait counts as an outage."
+                self._problems.report(
+                    _UNPLACED, LedgerError(Code.READINGS_DELAYED, detail, next_step=step)
+                )
+        else:
+            self._waiting_since_us = 0
+            self._problems.resolve(_UNPLACED, Code.READINGS_DELAYED)
+        if hidden:
+            _logger.warning(
+                "%s may not read the %s (%s in all), so a present value that the ledger has "
+                "already is recorded again. Compare the latest samples, and withdraw any double.",
+                *(self._identity.name, hidden[0], plural(len(hidden), "variable")),
+            )
 
     def why_not_ready(self) -> str:
         """The ledger does not count: while it is away, the outbox keeps the readings."""
@@ -134,9 +231,16 @@ class _Connector:
             f"{prefix}connected", "1 while it is subscribed.", self._is_subscribed
         )
         yield GaugeMetricFamily(
-            f"{prefix}refused", "Variables that the server refuses.", len(self._refused)
+            f"{prefix}refused", "Variables that are not being recorded.", len(self._absent)
         )
         yield CounterMetricFamily(f"{prefix}gaps", "Gaps of variables.", self._intake.gap_count)
+        # Most gaps are noticed at a start, before the first scrape, where a counter shows no rise.
+        noticed_us = (gap.noticed_us for each in self._variables for gap in each.gaps[-1:])
+        yield GaugeMetricFamily(
+            f"{prefix}last_gap_timestamp_seconds",
+            "When the latest gap was noticed; 0 if there is none.",
+            max(noticed_us, default=0) / 10**6,
+        )
         values = CounterMetricFamily(f"{prefix}values", "Values received.", labels=["outcome"])
         for outcome, count in self._intake.counts.items():
             values.add_metric([outcome], count)

@@ -124,6 +124,7 @@ class Session:
         security: The channel's mode and policy, in words.
         limits: The server's, or lower ones.
         started_us: When the server started, by its own clock; 0 if it does not say.
+        lead_us: How far that clock is ahead of this machine's.
         clock_error: Says that the server's clock is wrong, if it is.
     """
 
@@ -133,7 +134,7 @@ class Session:
         words = {"encrypt": f"encrypted by {policy}", "sign": f"only signed, by {policy}"}
         self.security = words.get(server.security, "WITHOUT SECURITY")
         self.limits = Limits(*[1] * len(_LIMIT_NODES))
-        self.started_us = 0
+        self.started_us = self.lead_us = 0
         self.clock_error: LedgerError | None = None
         self._namespaces: list[str] = []
 
@@ -150,6 +151,7 @@ class Session:
             self._namespaces = [*namespaces]
             self.started_us = microseconds_of(started) or 0
             lead_us = (microseconds_of(now) or platform.now_us()) - platform.now_us()
+        self.lead_us = lead_us
         if abs(lead_us) > _CLOCK_ERROR_US:
             direction = "ahead of" if lead_us > 0 else "behind"
             detail = f"its clock is {abs(lead_us) // 10**6:,} seconds {direction} this machine's"

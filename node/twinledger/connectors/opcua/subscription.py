@@ -4,8 +4,9 @@ The next changes are requested only when the last ones are on disk. Until then t
 server's queues, so the connector's memory does not grow when it falls behind.
 """
 
+import math
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, Self
 
 from asyncua import ua
@@ -15,7 +16,7 @@ from twinledger.connectors.opcua.session import Session, batches, unavailable
 from twinledger.connectors.opcua.settings import ServerSection
 from twinledger.connectors.opcua.units import read_units
 from twinledger.connectors.opcua.values import Change, change_of, status_name
-from twinledger.connectors.opcua.variables import Phase, Variable
+from twinledger.connectors.opcua.variables import Phase, Variable, is_same_unit
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -25,10 +26,18 @@ _MESSAGE_CHANGES_MAX: Final = 5000
 _MESSAGES_MAX: Final = 10
 """How many messages are stored together when the server has more."""
 _SEQUENCE_MAX: Final = 2**32 - 1
+_SEMANTICS_CHANGED: Final = 0x4000
+"""The bit of a status code by which a server says that the unit may be another."""
+_TRANSIT_US: Final = 5 * 10**6
+"""How long a change that the server has seen may take to be ready for a message."""
 
 
 class Subscription:
-    """One subscription of a session. Its methods raise `Fault`, after which it is useless."""
+    """One subscription of a session. Its methods raise `Fault`, after which it is useless.
+
+    Attributes:
+        complete_us: The changes up to this time of this machine's clock have been received.
+    """
 
     def __init__(
         self, session: Session, server: ServerSection, created: ua.CreateSubscriptionResult
@@ -41,6 +50,8 @@ class Subscription:
         """The number of the last message that had changes."""
         self._is_acknowledged = True
         self._heard_at = time.monotonic()
+        self._redefined: set[Variable] = set()
+        self.complete_us, self._sampling_us = 0, 0
 
     @classmethod
     async def create(cls, session: Session, server: ServerSection) -> Self:
@@ -56,8 +67,8 @@ class Subscription:
         response = await session.call(request, ua.CreateSubscriptionResponse)
         return cls(session, server, response.Parameters)
 
-    async def add(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
-        """Gives variables their units and subscribes to them. Returns those that were refused."""
+    async def give_units(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
+        """Prepares variables for `add`, and returns those that cannot be."""
         session, refused = self._session, dict[Variable, LedgerError]()
         for each in variables:
             each.unit, each.phase = each.mapping.unit or "", Phase.BEHIND
@@ -72,10 +83,22 @@ class Subscription:
                 refused[each] = unit
             else:
                 each.unit = unit
-        usable = [each for each in variables if each not in refused]
-        for batch in batches(usable, session.limits.monitored_items):
+        return refused
+
+    async def add(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
+        """Subscribes to variables, and returns those that the server refuses."""
+        refused = dict[Variable, LedgerError]()
+        for batch in batches(variables, self._session.limits.monitored_items):
             refused |= await self._monitor(batch)
         return refused
+
+    async def check_units(self, variables: Collection[Variable]) -> None:
+        """Ends the subscription if the server has changed the unit of one of its variables."""
+        asked = [each for each in variables if not each.mapping.unit]
+        nodes = [self._session.node_id(each.mapping.node) for each in asked]
+        for each, unit in zip(asked, await read_units(self._session, nodes), strict=True):
+            if isinstance(unit, str) and not is_same_unit(unit, each.unit):
+                raise unavailable(f"it has changed the unit of {each.label}")
 
     async def _monitor(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
         request, refused = ua.CreateMonitoredItemsRequest(), {}
@@ -87,6 +110,8 @@ class Subscription:
         )
         for variable, result in zip(variables, results, strict=True):
             variable.queue_size = result.RevisedQueueSize or self._server.queue_size
+            if 0 < (interval_ms := result.RevisedSamplingInterval) < math.inf:
+                self._sampling_us = max(self._sampling_us, int(1000 * interval_ms))
             if not result.StatusCode.is_good():
                 detail = f"the server answers {status_name(result.StatusCode.value)}"
                 refused[variable] = LedgerError(Code.VARIABLE_UNUSABLE, detail)
@@ -109,8 +134,12 @@ class Subscription:
         """Returns the next changes of each variable in their order; none at a sign of life."""
         changes: dict[Variable, list[Change]] = {}
         for _ in range(_MESSAGES_MAX):
+            asked_us = platform.now_us()
             if not await self._receive_into(changes):
+                self.complete_us = asked_us - self._sampling_us - _TRANSIT_US
                 break
+        await self.check_units(self._redefined)
+        self._redefined.clear()
         is_late = time.monotonic() - self._heard_at > self._late_seconds
         self._heard_at = time.monotonic()
         for variable, own in changes.items():
@@ -141,5 +170,7 @@ class Subscription:
                 if item.ClientHandle >= len(self._handles):
                     raise unavailable("it reports a variable that was not asked for")
                 variable = self._handles[item.ClientHandle]
+                if getattr(item.Value.StatusCode, "value", 0) & _SEMANTICS_CHANGED:
+                    self._redefined.add(variable)
                 changes.setdefault(variable, []).append(change_of(variable, item.Value, now_us))
         return bool(result.MoreNotifications)

@@ -4,7 +4,10 @@ import asyncio
 import json
 import uuid
 import warnings
+from contextlib import closing
 from datetime import UTC, datetime
+from http.client import HTTPConnection
+from types import SimpleNamespace
 
 import pytest
 from asyncua import ua
@@ -12,6 +15,7 @@ from asyncua.common.utils import ServiceError
 from asyncua.server.uaprocessor import UaProcessor
 
 from tests.support.connectors.opcua import (
+    GATEWAY,
     START_US,
     command,
     connector,
@@ -19,17 +23,19 @@ from tests.support.connectors.opcua import (
     settings_file,
     until,
 )
-from twinledger.client import Code, LedgerError
-from twinledger.connectors import read_status, store
+from tests.support.nodes.single_node import free_address
+from twinledger.client import Code, LedgerError, operations
+from twinledger.connectors import private_rows, read_status, store
 from twinledger.connectors.opcua import backfill, browsing, running
 from twinledger.connectors.opcua.session import open_session
 from twinledger.connectors.opcua.settings import ServerSection, load
 from twinledger.connectors.opcua.subscription import Subscription
-from twinledger.connectors.opcua.variables import Variable
+from twinledger.connectors.opcua.variables import Variable, read_gaps
 
 OPEN = 'security = "none"'
 UNECE = "http://www.opcfoundation.org/UA/units/un/cefact"
 FAHRENHEIT = ua.EUInformation(UNECE, int.from_bytes(b"FAH"), ua.LocalizedText("Grad F"))
+CELSIUS = ua.EUInformation(UNECE, int.from_bytes(b"CEL"), ua.LocalizedText("Grad C"))
 MODEL = {
     "@context": "dtmi:dtdl:context;2",
     "@id": "dtmi:clinic:Pump;1",
@@ -196,6 +202,145 @@ def test_an_outage_is_filled_from_the_history_or_stays_known_as_a_gap(
     assert periods == {"short": (0, 7_000_000), "none": (0, 9_000_000)}
     assert {it["cause"] for it in gaps} == {"HISTORY_SHORT", "NO_HISTORY"}
     assert f"none of {name}" in command("status", config).output
+
+
+def delete_outbox(folder):
+    for file in folder.glob("outbox.sqlite*"):
+        file.unlink()
+
+
+def set_unit(plc, node, unit):
+    plc.run(plc.run(node.get_child("0:EngineeringUnits")).write_value(unit))
+
+
+@pytest.mark.parametrize("kind", ["private", "public", "property"])
+def test_a_new_outbox_goes_on_from_the_values_that_the_ledger_has(site, plc, tmp_path, kind):
+    machine, name = plc.machine()
+    site.client().twins.create(name)
+    flow = plc.variable(machine, "flow", history=100)
+    plc.variable(machine, "still")
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "still", "flow")
+    if kind != "private":
+        text = config.read_text().replace('readers = ["member:insurer"]', "")
+        config.write_text(text.replace("series =", "property =") if kind == "property" else text)
+    with connector(config, site):
+        until_settled(config, 2)
+    delete_outbox(tmp_path)
+    for number in (1.0, 2.0):
+        plc.set(flow, number)
+    plc.until_historized(flow, 2.0)
+    with connector(config, site):
+        until_settled(config, 2)
+    assert read_status(tmp_path / "outbox.sqlite").accepted == 2
+    if kind != "property":
+        assert [values(site, name, each) for each in ("still", "flow")] == [[0], [0, 1, 2]]
+
+
+def test_a_new_variable_waits_for_the_ledger_and_then_gets_its_history(
+    site, plc, tmp_path, monkeypatch
+):
+    async def down(*_):
+        raise LedgerError(Code.NO_LEADER)
+
+    machine, name = plc.machine()
+    site.client().twins.create(name)
+    flow = plc.variable(machine, "flow", history=100)
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "flow")
+    look_up = running.look_up
+    monkeypatch.setattr(running, "_RETRY_SECONDS", 0)
+    monkeypatch.setattr(running, "look_up", down)
+    with connector(config, site) as problems:
+        assert [each.code for each in problems] == [Code.READINGS_DELAYED]
+        for number in (1.0, 2.0):
+            plc.run(flow.write_value(ua.DataValue(number, SourceTimestamp=datetime.now(UTC))))
+        plc.until_historized(flow, 2.0)
+        monkeypatch.setattr(running, "look_up", look_up)
+        until_settled(config, 2)
+    assert values(site, name, "flow") == [1, 2]
+
+
+def test_a_twin_without_a_model_keeps_its_unit_and_takes_no_other(site, plc, tmp_path):
+    machine, name = plc.machine()
+    heat = plc.variable(machine, "heat", 32.0, unit=FAHRENHEIT)
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "heat")
+    site.identity("clinic").save(key := tmp_path / "admin.key")
+    assert "Noted 1 unit" in command("opcua", config, "--create-twins", key).output
+    with connector(config, site):
+        until_settled(config, 1)
+    set_unit(plc, heat, CELSIUS)
+    plc.set(heat, 5.0)
+    assert "Noted" not in command("opcua", config, "--create-twins", key).output
+    assert site.client().twins.get(name).reported == {"units/heat": "degreeFahrenheit"}
+    assert "its unit is now degreeCelsius" in command("opcua", config, "--check").output
+    for _ in ("with its outbox", "with a new one"):
+        with connector(config, site) as problems:
+            assert "is in degreeFahrenheit" in problems[0].message
+        delete_outbox(tmp_path)
+    site.client().twins.update(name, set={"units/heat": "degC"})
+    with connector(config, site):
+        until_settled(config, 1)
+    assert values(site, name, "heat") == [32, 5]
+
+
+@pytest.mark.parametrize("is_announced", [True, False])
+def test_a_unit_that_changes_while_it_runs_is_noticed(
+    site, plc, tmp_path, monkeypatch, is_announced
+):
+    monkeypatch.setattr(running, "_REVIEW_SECONDS", 1000 if is_announced else 0)
+    machine, name = plc.machine()
+    site.client().models.add(MODEL)
+    site.client().twins.create(name, model=MODEL["@id"])
+    heat = plc.variable(machine, "heat", 32.0, unit=FAHRENHEIT)
+    metrics = free_address()
+    lines = f'{OPEN}\n[metrics]\nlisten = "{metrics}"'
+    config = settings_file(tmp_path, site, plc.address, lines, name, "heat")
+    with connector(config, site):
+        until_settled(config, 1)
+        set_unit(plc, heat, CELSIUS)
+        if not is_announced:
+            until(lambda: read_gaps(tmp_path / "outbox.sqlite"))
+        status = ua.StatusCode(0x4000 * is_announced)
+        plc.run(heat.write_value(ua.DataValue(20.0, status, datetime.now(UTC))))
+        until_settled(config, 2)
+        with closing(HTTPConnection(metrics, timeout=60)) as connection:
+            connection.request("GET", "/metrics")
+            text = connection.getresponse().read().decode()
+    assert values(site, name, "heat") == [0, 20]
+    assert [each.cause for each in read_gaps(tmp_path / "outbox.sqlite")] == ["UNIT"]
+    assert "twinledger_opcua_last_gap_timestamp_seconds 1." in text
+
+
+def test_an_erasure_reaches_the_digest_of_a_value(site, plc, tmp_path, monkeypatch):
+    monkeypatch.setattr(private_rows, "_SWEEP_SECONDS", 0)
+    machine, name = plc.machine()
+    site.client().twins.create(name)
+    nodes = [plc.variable(machine, each) for each in ("pulse", "flow")]
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "pulse", "flow")
+
+    def digests():
+        return [*store.read_marks(tmp_path / "outbox.sqlite", "opcua/value/")]
+
+    with connector(config, site):
+        for node in nodes:
+            plc.set(node, 61.0, second=0)
+        until_settled(config, 4)
+        assert len(digests()) == 2
+        site.client().submit(operations.erase_series(name, ["pulse"]))
+        until(lambda: len(digests()) < 2)
+    assert digests() == [f"opcua/value/sample flow of {name}"]
+
+
+def test_a_wrong_password_is_not_tried_again_at_once(site, plc, tmp_path, monkeypatch):
+    (tmp_path / "password").write_text("wrong-word")
+    lines = f'username = "line"\npassword_file = "password"\nfingerprints = ["{plc.fingerprint}"]'
+    settings = load(settings_file(tmp_path, site, plc.address, lines))
+
+    async def end(seconds):
+        raise TimeoutError(seconds)
+
+    monkeypatch.setattr(running, "asyncio", SimpleNamespace(sleep=end))
+    with pytest.raises(TimeoutError, match="60"):
+        asyncio.run(running.run(settings, site.identity(GATEWAY), id, id))
 
 
 def test_a_variable_that_the_server_gets_later_is_recorded_from_then(

@@ -104,7 +104,7 @@ def test_the_digest_of_a_message_after_an_erasure_is_destroyed(
     clinic.submit(op.bind_series(twin, ["word"], BOTH))
     clinic.submit(op.erase_series(twin, ["word"]))
     monkeypatch.setattr(private_rows, "_SWEEP_SECONDS", 0)
-    monkeypatch.setattr(Outbox, "_telling_marks", lambda outbox: dict(outbox._marks))
+    monkeypatch.setattr(Outbox, "_telling_marks", lambda outbox, _: dict(outbox._marks))
 
     async def run():
         who = {"profile": site.profile_file(GATEWAY), "identity": site.identity(GATEWAY)}

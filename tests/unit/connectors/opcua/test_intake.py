@@ -177,6 +177,130 @@ def test_a_variable_that_is_far_ahead_of_another_in_one_request_still_gets_its_h
     assert recorder.gaps("heat") == []
 
 
+def busy(*history, **options):
+    server = Server(*history, **options)
+    server.refusal = lambda _: ua.StatusCodes.BadServerTooBusy
+    return server
+
+
+def test_a_history_that_failed_for_a_passing_reason_is_read_later(recorder):
+    recorder.receive(9, 10, server=busy(started_us=at(5)))
+    recorder.retry(busy())
+    assert (recorder.gaps(), recorder.intake.gap_count) == ([(1, 9, "HISTORY_FAILED")], 3)
+    recorder.restart()
+    recorder.receive(10)
+    for _ in range(2):
+        recorder.retry(Server(1, 2, 3, 6, 7, 8, 9, 10, started_us=at(5)))
+    recorder.receive(11)
+    assert recorder.values() == [1, 9, 10, 2, 3, 6, 7, 8, 11]
+    assert recorder.gaps() == [(3, 6, "SERVER_DOWN")]
+
+
+def test_an_open_gap_is_not_filled_with_values_that_came_live_after_all(recorder):
+    recorder.receive(9, 4, server=busy())
+    recorder.retry(Server(*range(10)))
+    assert (recorder.values(), recorder.gaps()) == ([1, 9, 4], [(1, 9, "CLOCK")])
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_failures_and_crashes_while_gaps_are_open_lose_and_double_nothing(recorder, seed):
+    chance, history = random.Random(seed), []
+    for now in range(10, 100, 10):
+        is_bad = now < 90 and chance.random() < 0.3
+        history += [*range(now - 9, now), value(now, "BadSensorFailure" if is_bad else "Good")]
+        server = Server(*history)
+
+        def fail_sometimes(_parameters, server=server, now=now):
+            server.is_up = now == 90 or chance.random() < 0.8
+            return now < 90 and chance.random() < 0.3 and ua.StatusCodes.BadTimeout
+
+        server.refusal = fail_sometimes
+        with suppress(LedgerError):
+            recorder.receive(history[-1], server=server)
+            recorder.retry(server)
+        recorder.restart()
+    good = [it.Value.Value for it in server.history if it.StatusCode.is_good()]
+    assert (sorted(recorder.values("heat")), recorder.gaps("heat")) == (good, [])
+
+
+def after_an_outage_from_1000_to_1010(recorder, *values, **options):
+    recorder.watch_until(1000)
+    recorder.restart()
+    recorder.now_us = at(1010)
+    recorder.receive(*values, **options)
+    return recorder.gaps()
+
+
+def test_the_gap_of_a_quiet_variable_is_as_long_as_the_outage(recorder):
+    recorder.receive(1)
+    assert after_an_outage_from_1000_to_1010(recorder, 1008) == [(998, 1008, "HISTORY_SHORT")]
+
+
+def test_the_gap_of_a_source_that_delivers_late_begins_at_its_last_value(recorder):
+    recorder.receive(1)
+    recorder.watch_until(500)
+    recorder.receive(2)
+    assert after_an_outage_from_1000_to_1010(recorder, 1008) == [(2, 1008, "HISTORY_SHORT")]
+
+
+def test_a_start_of_the_server_before_the_outage_is_no_gap(recorder):
+    recorder.receive(1)
+    server = Server(1, 1008, started_us=at(500))
+    assert after_an_outage_from_1000_to_1010(recorder, 1008, server=server) == []
+
+
+@pytest.mark.parametrize("status", ["BadSensorFailure", "BadWaitingForInitialData"])
+def test_a_first_good_value_while_it_watches_follows_no_gap(status):
+    recorder = Recorder()
+    recorder.receive(value(1, status))
+    recorder.receive(9)
+    assert (recorder.values(), recorder.gaps()) == ([9], [])
+
+
+def test_a_sensor_that_is_still_broken_after_a_restart_has_no_gap(recorder):
+    recorder.receive(1, value(5, "BadSensorFailure"))
+    recorder.restart()
+    recorder.receive(value(5, "BadSensorFailure"), 9)
+    assert (recorder.values(), recorder.gaps()) == ([1, 9], [])
+
+
+def test_a_bad_value_with_an_old_time_does_not_hide_an_outage(recorder):
+    recorder.receive(value(0, "BadNoCommunication"), 9)
+    assert recorder.gaps() == [(1, 9, "HISTORY_SHORT")]
+
+
+def test_without_source_times_an_unchanged_value_is_not_recorded_again():
+    recorder = Recorder()
+    for second, number in enumerate([1.0, 1.0, 1.0, 2.0, 2.0]):
+        recorder.receive(ua.DataValue(number, ServerTimestamp=datetime_of(at(second))))
+        recorder.restart()
+    assert recorder.values() == [1, 2]
+
+
+def test_a_change_is_not_lost_at_a_restart_if_the_source_time_is_stuck(recorder):
+    for number in (1.0, 2.0), (2.0,), (3.0,), (3.0,):
+        recorder.receive(*(value(1, number=each) for each in number))
+        recorder.restart()
+    assert recorder.values() == [1, 2, 3]
+
+
+def test_a_history_that_keeps_only_milliseconds_doubles_nothing():
+    recorder = Recorder()
+    recorder.receive(value(1.0006, number=1.0))
+    recorder.restart()
+    recorder.receive(value(3.0004, number=3.0), server=Server(value(1.001, number=1.0), 2, 3))
+    assert (recorder.values(), recorder.gaps()) == ([1, 2, 3], [])
+
+
+def test_the_history_is_not_read_across_a_change_of_the_unit():
+    recorder = Recorder()
+    for second, unit in (1, "bar"), (9, "kilopascal"):
+        recorder.restart()
+        recorder.variables[0].unit = unit
+        recorder.receive(second, server=Server(*range(10)))
+    assert (recorder.values(), recorder.gaps()) == ([1, 9], [(1, 9, "UNIT")])
+
+
 @pytest.mark.parametrize("seed", range(20))
 def test_outages_and_crashes_within_a_history_lose_and_double_nothing(recorder, seed):
     chance = random.Random(seed)

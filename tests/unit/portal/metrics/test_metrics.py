@@ -271,6 +271,7 @@ HEALTHY = {
     "twinledger_node_clock_ahead_seconds": "0x40",
     'twinledger_node_tls_certificate_left_seconds{node="a"}': "9000000x40",
     "twinledger_node_backup_timestamp_seconds": "-86400+0x40",
+    "twinledger_opcua_last_gap_timestamp_seconds": "0x40",
     "twinledger_node_proposal_expiry_timestamp_seconds": "300000x40",
 }
 TROUBLES = {
@@ -302,6 +303,8 @@ TROUBLES = {
     "AlarmsUnchecked": {"twinledger_mirror_alarms_lag_blocks": "101x40"},
     "LakeDelayed": {"twinledger_mirror_iceberg_problem": "1x40"},
     "KafkaProblem": {'twinledger_kafka_problems{code="MESSAGES_LOST"}': "1x40"},
+    "ConnectorProblem": {'twinledger_outbox_problems{code="OPCUA_UNAVAILABLE"}': "1x40"},
+    "OpcuaGap": {"twinledger_opcua_last_gap_timestamp_seconds": "600x40"},
     "BackupOld": {"twinledger_node_backup_timestamp_seconds": "-200000+0x40"},
     "ProposalExpires": {"twinledger_node_proposal_expiry_timestamp_seconds": "90000x40"},
 }
