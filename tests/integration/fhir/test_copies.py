@@ -52,6 +52,7 @@ def test_a_part_of_the_results_or_details_is_neither_erased_nor_unshared_nor_exp
     assert clinic.twins()["p1"].version == twin.version
 
 
+@pytest.mark.full
 def test_a_reader_of_one_series_alone_can_lose_it(clinic):
     clinic.load(observation())
     twin = clinic.twins()["p1"]
@@ -87,6 +88,13 @@ def test_a_patient_is_erased_only_once_no_device_has_that_patient(site, clinic, 
         clinic.ledger.content.erase(twins["p1"].id, everything=True)
 
 
+@pytest.mark.full
+def test_the_erasure_of_a_merged_patient_tells_of_the_other_record(clinic):
+    clinic.load(patient(link=[{"other": {"reference": "Patient/p0"}, "type": "replaces"}]))
+    with pytest.warns(LedgerWarning, match="another record of the same person"):
+        clinic.ledger.content.erase(clinic.twins()["p1"].id, everything=True)
+
+
 @pytest.mark.parametrize("full_bytes", [logs.FULL_BYTES, *only_full([1])])
 def test_a_moved_result_is_destroyed_for_the_former_patients_readers(
     site, clinic, monkeypatch, full_bytes
@@ -104,6 +112,7 @@ def test_a_moved_result_is_destroyed_for_the_former_patients_readers(
     assert (clinic.samples(), clinic.samples("p2")) == ([(8, 50), (9, 70)], [(8, 61)])
 
 
+@pytest.mark.full
 def test_a_result_that_moves_within_one_import_never_reaches_the_former_patient(clinic):
     clinic.load(MISFILED, MOVED)
     assert not any(each.erased for twin in clinic.twins().values() for each in twin.contents)

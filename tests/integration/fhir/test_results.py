@@ -66,6 +66,7 @@ def test_two_results_at_one_time_both_count_and_only_the_amended_one_changes(cli
     assert (stale.new.total, stale.accounts["entries"].left_out) == (0, 2)
 
 
+@pytest.mark.full
 def test_a_correction_may_change_the_time_the_test_and_the_patient(clinic):
     first = observation(meta={"versionId": "1"})
     clinic.load(first)
@@ -86,6 +87,7 @@ def test_another_patients_other_test_under_the_same_id_is_no_amendment(clinic):
     assert ("--source NAME" in causes(plan), plan.new.total) == (True, 0)
 
 
+@pytest.mark.full
 def test_an_amendment_back_to_an_earlier_value_is_not_taken_for_an_old_file(clinic):
     first, second = (observation(value=it, status="amended") for it in (64, 65))
     clinic.load(first, second, on_conflict="write")
@@ -214,6 +216,24 @@ def test_a_result_for_the_same_id_at_another_server_is_refused(clinic):
     clinic.load(bundle(("https://a.example/Patient/p1", patient())))
     plan = clinic.plan(bundle(("https://b.example/Observation/o1", observation())))
     assert "another server" in causes(plan)
+
+
+@pytest.mark.full
+def test_results_that_name_two_servers_for_one_id_are_not_one_patients(clinic):
+    first, second = (observation(it, of=f"https://{it}.example/Patient/p1") for it in "ab")
+    assert clinic.load(first, second, skip_refused=True).new.samples == 1
+    assert "another server" in causes(
+        clinic.plan(bundle(("https://b.example/Patient/p1", patient())))
+    )
+
+
+def test_a_subject_whose_identifier_is_another_patients_is_refused(clinic):
+    subjects = (
+        {"reference": f"Patient/{it}", "identifier": identifier("7")[0]} for it in ("p1", "p2")
+    )
+    results = (observation(f"o{number}", subject=it) for number, it in enumerate(subjects))
+    plan = clinic.plan(patient(identifier=identifier("7")), patient("p2"), *results)
+    assert (plan.new.samples, "different Patients" in causes(plan)) == (1, True)
 
 
 @pytest.mark.full

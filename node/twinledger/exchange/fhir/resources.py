@@ -37,12 +37,14 @@ class Subject(NamedTuple):
         aliases: Otherwise, the names to look for among the known resources.
         base: The server that it names; empty if it names none.
         is_contained: Whether it is contained, so that `name` counts only if no alias is known.
+        identifiers: The names by an identifier that stands beside `name`, and must agree with it.
     """
 
     name: str = ""
     aliases: tuple[str, ...] = ()
     base: str = ""
     is_contained: bool = False
+    identifiers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +94,11 @@ class Resource:
     def base(self) -> str:
         """The server that its `fullUrl` names; empty if it names none."""
         return _base(self.full_url)
+
+    @property
+    def twin_base(self) -> str:
+        """The server of the Patient or Device whose twin has it; empty if it names none."""
+        return (self.subject or Subject()).base if self.kind == OBSERVATION else self.base
 
 
 def _check(content: dict[str, Any], json: str) -> None:
@@ -161,16 +168,18 @@ def _subject(content: dict[str, Any], key: str, base: str, own_name: str) -> Sub
     if conditional := _CONDITIONAL.fullmatch(literal):
         return Subject(aliases=(f"{conditional[1]}?identifier={unquote(conditional[2])}",))
     if url := _url(literal):
-        return (
-            Subject(f"{url[2]}/{url[3]}", (), _base(literal) or base)
-            if url[2] in SUBJECTS
-            else None
-        )
-    identifier = [part(reference, "identifier")]
-    kinds = (it for it in SUBJECTS if text(reference, "type") in ("", it))
-    described = ({"resourceType": it, "identifier": identifier} for it in kinds)
-    aliases = tuple(name for each in described for name in identifier_names(each))
+        names = _by_identifier(reference, url[2])
+        subject = Subject(f"{url[2]}/{url[3]}", (), _base(literal) or base, identifiers=names)
+        return subject if url[2] in SUBJECTS else None
+    aliases = _by_identifier(reference, text(reference, "type"))
     return Subject(aliases=aliases) if aliases else None
+
+
+def _by_identifier(reference: dict[str, Any], kind: str) -> tuple[str, ...]:
+    """Returns the names that a reference's identifier may stand for. `kind` may be empty."""
+    identifier, kinds = [part(reference, "identifier")], (it for it in SUBJECTS if kind in ("", it))
+    described = ({"resourceType": it, "identifier": identifier} for it in kinds)
+    return tuple(name for each in described for name in identifier_names(each))
 
 
 def _contained(content: dict[str, Any], own_id: str, container: str) -> Subject | None:

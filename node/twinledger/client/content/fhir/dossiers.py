@@ -108,7 +108,7 @@ class Dossier:
 
     def leftovers(self, names: Iterable[str]) -> list[Version]:
         """Returns the stored versions of those among some Observations that have moved away."""
-        histories = (self.versions.get(each, ()) for each in names)
+        histories = (self.versions.get(each, []) for each in names)
         return [it for each in histories for it in each if it.resource and not each[-1].resource]
 
     def destroy_leftovers(self, names: Collection[str]) -> None:

@@ -92,6 +92,7 @@ class _DeviceSearch:
         self._present: list[str] = []
         self._earlier: list[str] = []
         self._unread: list[str] = []
+        self._is_linked = False
 
     async def run(self, patient: Twin, prefix: str) -> None:
         """Searches the twins with a prefix. No failure to read may hold up an erasure."""
@@ -99,21 +100,20 @@ class _DeviceSearch:
         try:
             async with aclosing(self._reads.summaries(request)) as summaries:
                 device_ids = [each.id async for each in summaries]
-            if device_ids:
-                names = _names_of(await self._read(Dossier(patient.id, patient)))
-                await for_each(device_ids, lambda it: self._check(it, patient.id, names))
+            own = Dossier(patient.id, patient, FOLDERS if device_ids else [DETAILS])
+            await own.read(self._session, self._opener.holders, self._seconds)
+            self._is_linked = any("link" in each.content for each in own.present())
+            self._unread += [patient.id] * bool(device_ids and own.unreadable)
+            names = _names_of(own)
+            await for_each(device_ids, lambda it: self._check(it, patient.id, names))
         except LedgerError as error:
             self._unread.append(f"{prefix}... ({error.code.name})")
 
-    async def _read(self, dossier: Dossier) -> Dossier:
-        await dossier.read(self._session, self._opener.holders, self._seconds)
-        if dossier.unreadable or (dossier.twin and dossier.twin.partial):
-            self._unread.append(dossier.twin_id)
-        return dossier
-
     async def _check(self, device_id: str, patient_id: str, names: set[str]) -> None:
         twin = await self._reads.complete_twin(device_id, self._seconds)
-        dossier = await self._read(Dossier(device_id, twin, [DETAILS]))
+        dossier = Dossier(device_id, twin, [DETAILS])
+        await dossier.read(self._session, self._opener.holders, self._seconds)
+        self._unread += [device_id] * bool(dossier.unreadable or twin.partial)
         resources = (it.resource for each in dossier.versions.values() for it in each)
         subjects = (each and each.subject for each in resources)
         matches = [bool(it and names & {it.name, *it.aliases}) for it in subjects]
@@ -142,6 +142,11 @@ class _DeviceSearch:
             f" versions: {_erasure(each, DETAILS)}."
             for each in sorted(self._earlier)
         ]
+        if self._is_linked:
+            texts.append(
+                "this Patient has a link to another record of the same person, as after a merge."
+                " If that was imported, it has a twin of its own: erase that too."
+            )
         if self._unread:
             texts.append(
                 f"Devices may name this patient, since {_listed(self._unread)} could not be read."

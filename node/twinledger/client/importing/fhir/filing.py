@@ -20,6 +20,7 @@ from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 _NO_SUBJECT: Final = "the Observation's subject is no Patient or Device"
 _UNKNOWN: Final = "the subject's urn or identifier is of no known Patient or Device; import it too"
 _AMBIGUOUS: Final = "the subject's urn or identifier is of several Patients or Devices"
+_MIXED: Final = "the subject's reference and its identifier are of different Patients or Devices"
 _ERASED: Final = "the twin's details or results were erased, and an import does not bring them back"
 _SERIES_ERASED: Final = "the series of this test was erased, and an import does not bring it back"
 _UNREADABLE: Final = "this identity may not read all that the twin has, so it cannot compare"
@@ -71,12 +72,21 @@ def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
         }
         return tuple(sorted(known or ([twin_of(name)] if name else [])))
 
+    def located_observation(entry: Entry) -> Located:
+        located = _located(entry, twins_of(entry), register)
+        names = (entry.resource.subject or Subject()).identifiers
+        known = {
+            it for each in names for it in (*aliases.get(each, ()), *register.twins_with(each))
+        }
+        is_mixed = bool(known) and located.twin_id not in known
+        return Located(entry, located.name, "", _MIXED) if is_mixed else located
+
     located = [
         Located(it, it.resource.name, twin_of(it.resource.name), "", twins_of(it))
         for it in subjects
     ]
     observations = (each for each in entries if each.resource.kind == OBSERVATION)
-    return located + [_located(it, twins_of(it), register) for it in observations]
+    return [*located, *map(located_observation, observations)]
 
 
 def _located(entry: Entry, twin_ids: tuple[str, ...], register: Register) -> Located:
@@ -114,6 +124,7 @@ class Filing:
         self._last = {each.name: each for each in located if not each.fault}
         self._doubtful: set[str] = set()
         self.obstacle = cache(self._obstacle_of)
+        self._bases = cache(self._bases_of)
         self._erased_series = cache(self._erased_series_of)
         self.filed = defaultdict[str, dict[str, Entry]](dict)
         self.patients: dict[str, str] = {}
@@ -149,7 +160,8 @@ class Filing:
             others = []
         elif located.twin_id in self._doubtful:
             return _OF_DOUBTFUL
-        elif resource.subject and _is_of_another_server(resource.subject, dossier):
+        if (base := resource.twin_base) and self._bases(located.twin_id) - {base}:
+            self._doubtful |= {located.twin_id} if resource.kind != OBSERVATION else set()
             return Relation.ANOTHER.value
         if any(it.unreadable or (it.twin and it.twin.partial) for it in (dossier, *others)):
             return _UNREADABLE
@@ -184,6 +196,7 @@ class Filing:
         if not is_new:
             return Fate.MERGED if is_repeated else Fate.PRESENT
         self._dossiers[twin_id].add(Version(name, revision + 1, entry.resource))
+        self._bases(twin_id).update(filter(None, [entry.resource.twin_base]))
         self._register.note(twin_id, _indexed(name, entry.resource))
         if entry.resource.kind != OBSERVATION and len(located.others) == 1:
             self.patients[twin_id] = located.others[0]
@@ -239,6 +252,10 @@ class Filing:
                 return _SERIES_ERASED
         return self.obstacle(twin_id, folder_of(resource.kind))
 
+    def _bases_of(self, twin_id: str) -> set[str]:
+        """Returns the server that a twin's resources name for its Patient or Device, if any."""
+        return {each.twin_base for each in self._dossiers[twin_id].present()} - {""}
+
     def _erased_series_of(self, twin_id: str) -> set[str]:
         twin = self._dossiers[twin_id].twin
         records = twin.private_series if twin else ()
@@ -262,11 +279,6 @@ class Filing:
 def _has_left(dossier: Dossier, name: str) -> bool:
     """Returns whether an Observation has moved away from a twin."""
     return any(each.resource is None for each in dossier.versions.get(name, [])[-1:])
-
-
-def _is_of_another_server(subject: Subject, dossier: Dossier) -> bool:
-    versions = dossier.versions.get(subject.name, ()) if subject.base else ()
-    return any(it.resource and it.resource.base not in ("", subject.base) for it in versions)
 
 
 def _indexed(name: str, resource: Resource) -> Iterable[str]:

@@ -106,8 +106,8 @@ class FhirImport(Standard):
         samples = SeriesComparison(client, comparison, self.timeout_seconds)
         await samples.compare(series, self.choices.privacy._replace(readers=readers))
         self._leftovers = {}
-        for twin_id, own in series.items():
-            if not (dossiers[twin_id].is_erased or any(each.is_unsettled for each in own)):
+        for twin_id, touched in series.items():
+            if not (dossiers[twin_id].is_erased or any(each.is_unsettled for each in touched)):
                 leftovers = dossiers[twin_id].leftovers(filing.filed[twin_id])
                 await self._plan_destruction(client, twin_id, leftovers)
         comparison.stop = comparison.stop or _conflict(comparison, self.choices)

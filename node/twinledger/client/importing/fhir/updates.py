@@ -29,7 +29,7 @@ from twinledger.ledger.names import member_of
 _LEFT_OUT: Final = "READER_LEFT_OUT"
 _GRANT: Final = (
     "a reader who is no admin or auditor also needs the right to read these twins. Grant it once"
-    " for the model FHIR-Patient (docs/fhir.md)."
+    " for each of the models FHIR-Patient and FHIR-Device (docs/fhir.md)."
 )
 
 
