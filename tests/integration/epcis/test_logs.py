@@ -1,6 +1,7 @@
 """A log is its member's word only, and shows no more than the series of its twins."""
 
 import json
+import warnings
 
 import pytest
 
@@ -131,3 +132,33 @@ def test_another_members_shipping_event_hides_no_hand_over(site, load, tmp_path)
     site.client().custody.hand_over(box_id, "polar", at=1_772_431_200_000_000, authors=authors)
     events, _ = export(site.client(), tmp_path / "all.json", prefix=box_id)
     assert "receiving" in {each.get("bizStep") for each in events}
+
+
+def test_an_erasure_names_only_the_logs_that_may_have_readings_of_its_twin(tmp_path):
+    with testing.TestLedger(["maker"], protocol=3) as site:
+        maker, private = site.client(), {"readers": ["member:maker"]}
+        maker.imports.load(document(tmp_path, measuring(6, new_box()[0], {5: 5.0})), **private)
+        maker.twins.create("pump")
+        maker.twins.record("pump", {"flow": [(1_772_427_600_000_000, 1.0)]}, **private)
+        with warnings.catch_warnings(action="error", category=LedgerWarning):
+            maker.content.erase("pump", "flow")
+        path = document(tmp_path, measuring(6, "urn:twinledger:twin:pump", {5: 5.0}))
+        maker.imports.load(path, **private)
+        with pytest.warns(LedgerWarning, match=r"events: `[^`]* private-\w+-any`\."):
+            maker.content.erase("pump", "temperature")
+
+
+def test_a_custodian_declares_its_event_wrong_and_hears_of_logs_that_it_cannot_read(
+    site, load, tmp_path
+):
+    box, box_id = new_box()
+    load(event(4, epcList=[box]))
+    site.client().access.grant(box_id, "custodian", [Permission.WRITE, Permission.CORRECT])
+    load(passage(5, "shipping", box, "maker", "polar") | {"disposition": "in_transit"})
+    site.client(POLAR).imports.load(
+        document(tmp_path, passage(6, "receiving", box, "maker", "polar")), parties=PARTIES
+    )
+    load(wrong := measuring(7, box, {7: 41.0}, disposition="damaged"), by="polar/driver")
+    made = load(declared(wrong), by="polar/driver")
+    assert [each.code for each in made.warnings] == ["UNREAD_EVENTS"]
+    assert site.client().twins.get(box_id).reported["disposition"] == "in_transit"

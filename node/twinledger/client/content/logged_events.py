@@ -6,7 +6,8 @@ from twinledger.client.connection.warning import warn
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
-from twinledger.exchange.epcis.event_log import LOG_PREFIX, is_log_of
+from twinledger.exchange.epcis.event_log import LOG_PREFIX, has_unkeyed, is_log_of
+from twinledger.exchange.epcis.identifiers import has_key
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, suppress_codes
 
@@ -32,6 +33,7 @@ async def warn_of_logged_events(reads: Reads, twin: Twin) -> None:
         for log in await logs(reads)
         for series in log.private_series
         if any(each.present_readers for each in series.bindings)
+        and (has_key(twin.id) or has_unkeyed(log.id, series.name))
     ]
     if commands:
         text = (

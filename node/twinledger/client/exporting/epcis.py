@@ -3,7 +3,7 @@
 import json
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from typing import Any, Final, TextIO
 
 from twinledger.client.event_logs import LogReader, erased_series, is_genuine, series_of
@@ -13,10 +13,10 @@ from twinledger.client.reading.custody import ENTRIES_MAX, custodians, read_cust
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.archive.manifest import Omission, Reason
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, PRIVATE_KEY, SOURCE_KEY, mark_of
-from twinledger.exchange.epcis.events import RELAYED_KEY, BadEventError, Event, read_event
+from twinledger.exchange.epcis.events import RELAYED_KEY, Event, read_event
 from twinledger.exchange.epcis.identifiers import MEMBER_URN, uri_of
 from twinledger.exchange.epcis.reading import CONTEXT
-from twinledger.exchange.epcis.sensors import sensed
+from twinledger.exchange.epcis.sensors import sensed, twins_of
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import IdentityName, member_of
@@ -102,12 +102,7 @@ class _Document:
 
     def _add(self, member: str, event: Event, *, is_private: bool = False) -> None:
         """Writes a member's event, unless it is there already or names no twin with the prefix."""
-        named = {event.parent, *event.named, *event.inputs} - {""}
-        try:
-            named.update(sensed(event).twin_ids)
-        except BadEventError:
-            self._output.left_out[EpcisOmission.PARTIAL_EVENTS] += 1
-            return
+        named = {*twins_of(event, sensed(event))}
         if not any(each.startswith(self._source.prefix) for each in named or [""]):
             return
         if event.is_relayed:
@@ -159,16 +154,15 @@ class _Document:
                         self._stating[event.key].add(twin.owner)
 
     async def _has_erased_reading(self, event: Event) -> bool:
-        with suppress(BadEventError):
-            twin_ids, readings, _ = sensed(event)
-            for twin_id in twin_ids:
-                if twin_id not in self._private:
-                    self._private[twin_id] = ()
-                    with suppress_codes(Code.TWIN_NOT_FOUND):
-                        twin = await self._export.reads.complete_twin(twin_id)
-                        self._private[twin_id] = twin.private_series
-                if erased_series(self._private[twin_id], readings):
-                    return True
+        twin_ids, readings, _ = sensed(event)
+        for twin_id in twin_ids:
+            if twin_id not in self._private:
+                self._private[twin_id] = ()
+                with suppress_codes(Code.TWIN_NOT_FOUND):
+                    twin = await self._export.reads.complete_twin(twin_id)
+                    self._private[twin_id] = twin.private_series
+            if erased_series(self._private[twin_id], readings):
+                return True
         return False
 
     async def _add_hand_overs(self, twin_ids: list[str]) -> None:

@@ -11,11 +11,14 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from twinledger.exchange.epcis.events import BadEventError, Event, digest_of, read_event
+from twinledger.exchange.epcis.sensors import sensed
 
 LOG_PREFIX: Final = "epcis:"
 LOG_LABEL: Final = "EpcisLog"
 PUBLIC_SERIES: Final = "events"
 PRIVATE_PREFIX: Final = "private-"
+UNKEYED_SUFFIX: Final = "-any"
+"""It ends the name of a private series with readings of twins that have no GS1 key."""
 PRIVATE_KEY: Final = "twinledger:private"
 """It is true in an exported document that has events of a private series."""
 SOURCE_KEY: Final = "twinledger:source"
@@ -38,6 +41,11 @@ def mark_of(event: Event) -> str:
 def is_log_series(name: str) -> bool:
     """Returns whether a series of a log holds events."""
     return name == PUBLIC_SERIES or name.startswith(PRIVATE_PREFIX)
+
+
+def has_unkeyed(log_id: str, series: str) -> bool:
+    """Returns whether a private series of a log may have readings of twins without a GS1 key."""
+    return any(each.endswith(UNKEYED_SUFFIX) for each in (*log_id.split(":")[2:], series))
 
 
 def samples_of(event: Event) -> list[str]:
@@ -67,6 +75,7 @@ def events_in(values: Iterable[Any]) -> Iterator[Event | None]:
 
 def _event(text: Any) -> Event | None:
     try:
-        return read_event(json.loads(text))
+        sensed(event := read_event(json.loads(text)))
     except (BadEventError, ValueError, TypeError, RecursionError):
         return None
+    return event

@@ -158,6 +158,14 @@ def values_of(fact: Fact) -> dict[str, Any]:
     return values
 
 
+def changes_of(fact: Fact) -> dict[str, Any]:
+    """Returns the paths of a policy that a fact is about, with the values of its properties."""
+    changes = {f"reported/{path}": value for path, value in values_of(fact).items()}
+    if target := fact.get("target"):
+        changes[f"relationship/{fact.get('relationship')}/{target}"] = None
+    return changes
+
+
 def targets_of(facts: Iterable[Fact]) -> set[tuple[str, str]]:
     """Returns the name and target of each relationship that a twin has after its own facts."""
     held = defaultdict[str, defaultdict[str, dict[str, float]]](lambda: defaultdict(dict))

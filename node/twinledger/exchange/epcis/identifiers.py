@@ -103,10 +103,14 @@ def uri_of(twin_id: str) -> str:
     return TWIN_URN + twin_id
 
 
+def has_key(twin_id: str) -> bool:
+    """Returns whether a twin is named by a GS1 key."""
+    return twin_id.partition(":")[0] in _PATHS
+
+
 def label_of(twin_id: str) -> str:
     """Returns the free label of a new twin: its scheme, such as ``sscc``."""
-    scheme = twin_id.partition(":")[0]
-    return scheme if scheme in _PATHS else "epc"
+    return twin_id.partition(":")[0] if has_key(twin_id) else "epc"
 
 
 def party_names(uri: str) -> list[str]:

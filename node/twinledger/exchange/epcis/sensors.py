@@ -80,6 +80,11 @@ def sensed(event: Event) -> Sensed:
     return Sensed(_subjects(event) if readings else [], readings, other_count)
 
 
+def twins_of(event: Event, readings: Sensed) -> list[str]:
+    """Returns all twins that an event names or measures."""
+    return [*filter(None, (event.parent, *event.named, *event.inputs, *readings.twin_ids))]
+
+
 def _fitted(series: str) -> str:
     """Returns a name that the import need not shorten, so that a withdrawal finds the series."""
     return short_segment_name(series) if len(series) > SEGMENT_LENGTH_MAX else series

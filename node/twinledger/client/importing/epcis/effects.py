@@ -1,7 +1,7 @@
 """Works out the properties and relationships that twins have after all their facts."""
 
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Container, Iterable
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client import operations
@@ -9,6 +9,7 @@ from twinledger.client.content.private_paths import overlap
 from twinledger.client.importing.comparison import Comparison, Write, identity
 from twinledger.client.importing.epcis.log import Entry
 from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
+from twinledger.client.importing.epcis.vouching import Vouching
 from twinledger.client.importing.findings import cause_and_detail
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
@@ -25,10 +26,11 @@ from twinledger.exchange.epcis.facts import (
     values_of,
 )
 from twinledger.exchange.records import Loss, Position, RelationshipEntry
+from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
-from twinledger.ledger.names import Section, member_of
+from twinledger.ledger.names import Section
 
 _Values: TypeAlias = list[tuple[Any, Fact]]
 _REPORTED: Final = Section.REPORTED
@@ -40,6 +42,21 @@ class _Change(NamedTuple):
     number: int
     twin_id: str
     position: Position
+
+
+class _Outcome:
+    """The relationships that follow from some of each twin's facts."""
+
+    def __init__(self, facts: Callable[[Thing], Iterable[Fact]]) -> None:
+        self._facts = facts
+        self._targets: dict[str, set[tuple[str, str]]] = {}
+
+    def has(self, source: Thing, name: str, target: Thing) -> bool:
+        if source.id not in self._targets:
+            self._targets[source.id] = targets_of(self._facts(source))
+        is_exclusive = name == CONTAINS and not target.fact_obstacle
+        is_elsewhere = is_exclusive and last_parent(self._facts(target)) not in ("", source.id)
+        return (name, target.id) in self._targets[source.id] and not is_elsewhere
 
 
 class Effects:
@@ -54,17 +71,22 @@ class Effects:
     """
 
     def __init__(
-        self, live: Iterable[Entry], wrong: Iterable[Entry], *, with_properties: bool
+        self,
+        live: Iterable[Entry],
+        wrong: Iterable[Entry],
+        vouching: Vouching,
+        *,
+        with_properties: bool,
     ) -> None:
         self.stated = _by_twin(live, with_properties=with_properties)
         self.withdrawn = _by_twin(wrong, with_properties=True)
         self.begun: set[Link] = set()
         self.ended: set[Link] = set()
         self.private_paths: dict[str, None] = {}
-        self._with_properties = with_properties
+        self._vouching, self._with_properties = vouching, with_properties
         self._changes: list[_Change] = []
         self._present = Counter[str]()
-        self._by_others: list[str] = []
+        self._passed_over: list[str] = []
 
     def facts(self, thing: Thing) -> list[Fact]:
         """Returns the facts that a twin has after the import."""
@@ -95,7 +117,6 @@ class Effects:
 
     async def stage_links(self, things: Things, staging: Staging) -> None:
         """Stages the relationships that hold, and notes the removal of the others."""
-        targets: dict[str, set[tuple[str, str]]] = {}
         stored = {
             (thing.id, each.name, each.target_id)
             for thing in things.values()
@@ -106,18 +127,17 @@ class Effects:
             for twin_id, own in self.stated.items()
             for fact in own
         }
+        by_all, by_files = _Outcome(self.facts), _Outcome(lambda it: self.stated.get(it.id, {}))
         for link, position in self.links(things).items():
             if link[0] not in things or link[2] not in things:
                 continue  # an event that is withdrawn creates no twin
             source, name, target = things[link[0]], link[1], things[link[2]]
-            if source.id not in targets:
-                targets[source.id] = targets_of(self.facts(source))
-            holds = (name, target.id) in targets[source.id]
-            if name == CONTAINS and not target.fact_obstacle:
-                holds &= last_parent(self.facts(target)) in ("", source.id)
-            is_restored = source.id in self.withdrawn or target.id in self.withdrawn
-            if holds and not (link in stored or link in stated or is_restored):
-                continue  # whoever recorded its fact did not make it, or was not allowed to
+            holds = by_all.has(source, name, target)
+            # A recorded fact that did not take effect may be that of a writer without the right.
+            if link in stored:
+                holds = holds or (name == CONTAINS and by_files.has(source, name, target))
+            elif holds and link not in stated and not await self._is_restored(source, name, target):
+                continue
             if holds != (link in stored) and (loss := await _obstacle(things, link, adds=holds)):
                 staging.add(Loss(loss))
             elif holds:
@@ -130,12 +150,23 @@ class Effects:
                     _Change(removal, "removed_relationships", 1, source.id, position)
                 )
 
+    async def _is_restored(self, source: Thing, name: str, target: Thing) -> bool:
+        """Returns whether a declaration brings back a relationship that only the ledger states."""
+        if source.id not in self.withdrawn and target.id not in self.withdrawn:
+            return False
+        doubted = await self._vouching.doubted(source)
+        writers = [who for it, who in doubted.items() if it.get("target") == target.id]
+        if writers and (name, target.id) not in targets_of({*self.facts(source)} - doubted.keys()):
+            self._passed_over.append(f"{name} of {twin_name(source.id)} (by {writers[0]})")
+            return False
+        return True
+
     async def new_values(self, things: Things, thing: Thing, staging: Staging) -> dict[str, Any]:
         """Returns the properties of a new twin. For an existing one, it notes the change."""
         if thing.obstacle or thing.fact_obstacle or not self._with_properties:
             return {}
         changed = {}
-        for path, value in self._differences(thing, things.member):
+        async for path, value in self._differences(thing):
             is_denied = await things.is_denied(thing, f"reported/{path}")
             if loss := FOREIGN if is_denied else thing.lacks(Slot.REPORTED, path):
                 staging.add(Loss(loss))
@@ -152,35 +183,40 @@ class Effects:
             self._changes.append(_Change(update, "properties", len(changed), thing.id, position))
         return {}
 
-    def _differences(self, thing: Thing, member: str) -> Iterator[tuple[str, Any]]:
+    async def _differences(self, thing: Thing) -> AsyncIterator[tuple[str, Any]]:
         """Yields the paths that get another value, or None."""
-        stated, withdrawn = self.stated.get(thing.id, {}), self.withdrawn.get(thing.id, {})
-        facts, undone = _by_path(in_order(self.facts(thing))), _by_path(withdrawn)
-        stored, recorded = thing.twin.reported if thing.twin else {}, {*thing.recorded}
+        stated, undone = self.stated.get(thing.id, {}), _by_path(self.withdrawn.get(thing.id, {}))
+        facts = _by_path(in_order(self.facts(thing)))
+        doubted = await self._vouching.doubted(thing) if undone.keys() & facts.keys() else {}
+        stored = thing.twin.reported if thing.twin else {}
         private = {each.path for each in thing.twin.contents} if thing.twin else ()
-        authors = thing.fact_series.origin.authors if thing.fact_series else ()
-        for path, own in (_by_path(stated) | undone).items():
-            name, previous = f"{path_name(path)} of {twin_name(thing.id)}", stored.get(path)
+        for path in _by_path(stated) | undone:
+            name, own = f"{path_name(path)} of {twin_name(thing.id)}", facts.get(path, [])
             if any(overlap(f"reported/{path}", each) for each in private):
                 self.private_paths[name] = None
                 continue
-            value, last = _outcome(thing, path, facts.get(path, []), undone.get(path, []), stated)
-            is_changed = identity(previous) != identity(value)
-            if is_changed:
+            valid = [it for it in own if it[1] in stated or it[1] not in doubted]
+            value = _value(thing, path, valid, undone.get(path, []), stated)
+            if (
+                path in undone
+                and own[-1:] != valid[-1:]
+                and identity(own[-1][0]) != identity(value)
+            ):
+                self._passed_over.append(f"{name} (by {doubted[own[-1][1]]})")
+            if identity(stored.get(path)) != identity(value):
                 yield path, value
             else:
                 self._present["properties"] += value is not None
-            is_news = is_changed or any(it in stated and it not in recorded for _, it in own)
-            others = [each for each in authors if member_of(each) != member]
-            if is_news and others and last and last not in stated:
-                self._by_others.append(f"{name} (last written by {others[0]})")
 
     def plan(self, comparison: Comparison) -> None:
         """Adds the changes of existing twins to a comparison."""
         comparison.present += self._present
-        if self._by_others:
-            text = "facts in the ledger, and not the files, decide"
-            comparison.notes.append(f"{text} {some(self._by_others)}")
+        if self._passed_over:
+            text = (
+                f"Not restored, since its writer may lack the right: {some(self._passed_over)}."
+                " If it is true, import the file that states it together with the declaration."
+            )
+            comparison.warnings.append(Finding("NOT_RESTORED", text))
         if self.private_paths:
             comparison.losses["values of private properties"] += len(self.private_paths)
         for operation, kind, number, twin_id, position in self._changes:
@@ -202,23 +238,23 @@ def _by_path(facts: Iterable[Fact]) -> dict[str, _Values]:
     return by_path
 
 
-def _outcome(
+def _value(
     thing: Thing, path: str, ordered: _Values, undone: _Values, stated: Container[Fact]
-) -> tuple[Any, Fact | None]:
-    """Returns the value that a property is to have, and the fact that gives it."""
+) -> Any:
+    """Returns the value that a property is to have."""
     properties = thing.twin.properties if thing.twin else ()
     stored = next((it for it in properties if (it.section, it.path) == (_REPORTED, path)), None)
     previous, last = stored.value if stored else None, ordered[-1] if ordered else (None, None)
     given = {identity(value) for value, _ in (*ordered, *undone)}
     if undone and (stored is None or identity(previous) in given):
-        return last
+        return last[0]
     # An import writes a property before its facts, so a younger one is a person's or a rule's.
     facts_height = thing.fact_series.origin.height if thing.fact_series else 0
     if stored and (identity(previous) not in given or stored.origin.height > facts_height):
         is_new = last[1] in stated and last[1] not in thing.recorded
-        return last if is_new else (previous, None)
+        return last[0] if is_new else previous
     # A recorded fact that did not take effect may be that of a writer without the right to it.
-    return [it for it in ordered if it[1] in stated or identity(it[0]) == identity(previous)][-1]
+    return [it for it, fact in ordered if fact in stated or identity(it) == identity(previous)][-1]
 
 
 def _by_twin(entries: Iterable[Entry], *, with_properties: bool) -> dict[str, dict[Fact, Position]]:

@@ -21,10 +21,12 @@ from twinledger.exchange.epcis.event_log import (
     LOG_PREFIX,
     PRIVATE_PREFIX,
     PUBLIC_SERIES,
+    UNKEYED_SUFFIX,
     events_in,
 )
 from twinledger.exchange.epcis.events import Event, digest_of
-from twinledger.exchange.epcis.sensors import Sensed
+from twinledger.exchange.epcis.identifiers import has_key
+from twinledger.exchange.epcis.sensors import Sensed, twins_of
 from twinledger.exchange.records import ModelDocument, Position, Record, TwinEntry
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
@@ -41,6 +43,11 @@ class Entry(NamedTuple):
     position: Position
     event: Event
     sensed: Sensed
+
+    @property
+    def twin_ids(self) -> list[str]:
+        """The twins that it names or measures."""
+        return twins_of(self.event, self.sensed)
 
 
 class Log:
@@ -87,7 +94,7 @@ class Log:
         )
 
     async def destination(
-        self, client: Client, agreed: Consortium, privacy: Privacy, position: Position
+        self, client: Client, agreed: Consortium, privacy: Privacy, new: Sequence[Entry]
     ) -> tuple[tuple[str, str], list[Record]]:
         """Returns the twin and series for new events, and the records that create that twin."""
         has_model = bool(agreed.rules.require_models) or any(
@@ -97,6 +104,8 @@ class Log:
         if privacy.is_asked:  # a series has one list of readers
             terms = f"{sorted(privacy.readers or ())} {privacy.keep_days}"
             name = PRIVATE_PREFIX + digest_of(terms)[:8]
+            if not all(has_key(it) for each in new for it in each.sensed.twin_ids):
+                name += UNKEYED_SUFFIX
             # A model names its series beforehand, so each list then gets a twin.
             first_id, series = (f"{first_id}:{name}", series) if has_model else (first_id, name)
         for twin in self.twins.values():
@@ -104,7 +113,7 @@ class Log:
                 return (twin.id, series), []
         twin_id = await _free_id(client, first_id)
         model = _model(agreed, self.member) if has_model else None
-        entry = TwinEntry(position, twin_id, model.name if model else LOG_LABEL)
+        entry = TwinEntry(new[0].position, twin_id, model.name if model else LOG_LABEL)
         return (twin_id, series), [model, entry] if model else [entry]
 
 

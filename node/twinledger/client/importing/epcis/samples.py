@@ -1,7 +1,7 @@
 """Stages the samples of events: their text in the log, their facts and their readings."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.importing.comparison import Comparison, identity
@@ -101,7 +101,10 @@ class SampleStager:
         is_from_ledger: bool,
         unit: str = "",
     ) -> None:
-        for file, own in _by_file(samples):
+        by_file = defaultdict[str, list[tuple[int, Any, int]]](list)
+        for sample, position in samples:
+            by_file[position.file].append((*sample, position.line))
+        for file, own in by_file.items():
             times_us, values, lines = map(list, zip(*own, strict=True))
             self._staging.add(SampleRun(file, *key, times_us, values, lines, is_from_ledger, unit))
 
@@ -109,12 +112,3 @@ class SampleStager:
         """Makes the plan count the samples of the files, and only those."""
         comparison.present["samples"] += self._uncounted
         comparison.accounts.add(Item.READINGS, Fate.READ, self._uncounted)
-
-
-def _by_file(
-    samples: Iterable[tuple[Sample, Position]],
-) -> Iterator[tuple[str, list[tuple[int, Any, int]]]]:
-    by_file = defaultdict[str, list[tuple[int, Any, int]]](list)
-    for sample, position in samples:
-        by_file[position.file].append((*sample, position.line))
-    return iter(by_file.items())

@@ -6,7 +6,7 @@ interrupted has never logged an error declaration whose effects still stand.
 An acceptance may give the importer rights, so a second pass then follows, and has the offers.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -21,15 +21,16 @@ from twinledger.client.importing.epcis.samples import Readings, SampleStager, re
 from twinledger.client.importing.epcis.secrecy import erased_reading, private_leak, public_leak
 from twinledger.client.importing.epcis.shipments import STEPS, Shipments, things_of
 from twinledger.client.importing.epcis.things import ELSEWHERE, FOREIGN, Things
+from twinledger.client.importing.epcis.vouching import Vouching
 from twinledger.client.importing.epcis.withdrawals import READING_REASON, Withdrawals
 from twinledger.client.importing.plan import OnConflict
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client, Standard
 from twinledger.consortium.members import Consortium
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, samples_of
-from twinledger.exchange.epcis.events import RELAYED_KEY, BadEventError, Event
+from twinledger.exchange.epcis.events import RELAYED_KEY, Event
 from twinledger.exchange.epcis.facts import SERIES, facts_of, property_groups
-from twinledger.exchange.epcis.sensors import sensed
+from twinledger.exchange.epcis.sensors import sensed, twins_of
 from twinledger.exchange.records import Fate, Item, Loss, Note, Position, Refusal, Tally, TwinEntry
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
@@ -114,7 +115,8 @@ class _Events:
         if any(each.event.step in STEPS for each in entries):
             await self.shipments.read(client)
         with_properties = self._choices.public or not self._choices.privacy.is_asked
-        self._effects = Effects(self._live, self._wrong, with_properties=with_properties)
+        vouching = Vouching(client, self._things)
+        self._effects = Effects(self._live, self._wrong, vouching, with_properties=with_properties)
         self._readings, losses = readings_of(self._live)
         unfit = (property_groups(each.event)[1] for each in self._live)
         losses["values that are too long, or too many, to become properties"] = sum(unfit)
@@ -136,7 +138,7 @@ class _Events:
         latest_us = self._client.session.time.now_us + SAMPLE_LEAD_US_MAX
         for _, position, (event, readings, provenance) in self._files.entries:
             is_own = provenance.is_of(self._member, event)
-            named = (event.parent, *event.named, *event.inputs, *readings.twin_ids)
+            named = twins_of(event, readings)
             if event.time_us > latest_us:
                 time = Timestamp(event.time_us).isoformat()
                 self._refuse(position, "eventTime is in the future", time)
@@ -175,18 +177,17 @@ class _Events:
         return admitted
 
     async def _stage_log(self, entries: Sequence[Entry], agreed: Consortium) -> None:
-        log, privacy, wanted = self._log, self._choices.privacy, []
-        for position, event, _ in entries:
+        log, privacy = self._log, self._choices.privacy
+        for _, event, _ in entries:
             is_logged = event.identity in log.events
             self._was_private |= event.key in log.private
             self._staging.add(Tally(Item.ENTRIES, Fate.PRESENT if is_logged else Fate.NEW))
             if is_logged:
                 self._samples.count_present(len(samples_of(event)))
-            else:
-                wanted += [((event.time_us, each), position) for each in samples_of(event)]
-        if not wanted:
+        if not (new := [it for it in entries if it.event.identity not in log.events]):
             return
-        key, records = await log.destination(self._client, agreed, privacy, wanted[0][1])
+        wanted = [((event.time_us, it), at) for at, event, _ in new for it in samples_of(event)]
+        key, records = await log.destination(self._client, agreed, privacy, new)
         audience = "their readers" if privacy.is_asked else "every member"
         text = f"the events become samples of {key[0]}, which {audience} can read"
         for record in (Note(text), *records):
@@ -204,28 +205,26 @@ class _Events:
         void = declared.keys() | {each.key for each in logged if each.is_declaration}
         self._live = [each for each in entries if each.event.key not in void]
         self._wrong = [each for each in entries if each.event.key in declared]
-        for event in (each for each in logged if each.key in declared):
-            try:
-                self._wrong.append(Entry(declared[event.key], event, sensed(event)))
-            except BadEventError:  # no import has logged it
-                continue
+        self._wrong += [
+            Entry(declared[it.key], it, sensed(it)) for it in logged if it.key in declared
+        ]
         if count := sum(it.event.key in void and not it.event.is_declaration for it in entries):
             self._staging.add(Note(f"declared wrong, and without effect: {plural(count, 'event')}"))
 
     async def _stage_twins(self) -> None:
         things, effects = self._things, self._effects
         with_facts = effects.stated.keys() | effects.withdrawn.keys()
-        positions = {it: each.position for each in reversed(self._live) for it in _named(each)}
+        positions = {it: each.position for each in reversed(self._live) for it in each.twin_ids}
         for twin_id, own in effects.stated.items():
             positions.setdefault(twin_id, next(iter(own.values())))
             positions |= {it.get("target"): at for it, at in own.items() if it.get("target")}
-        await things.read(with_facts.union(positions, *map(_named, self._wrong)), ())
+        await things.read(with_facts.union(positions, *(it.twin_ids for it in self._wrong)), ())
         await things.recognize(effects.stated)
         await things.read((), with_facts)
         ends = {end for source, _, target in effects.links(things) for end in (source, target)}
         await things.read(ends, ends)
-        arriving = (each for each in self._live if self.shipments.comes_from_another(each.event))
-        elsewhere = self.shipments.met.union(*map(_named, arriving))
+        arriving = (it.twin_ids for it in self._live if self.shipments.comes_from_another(it.event))
+        elsewhere = self.shipments.met.union(*arriving)
         for twin_id, thing in things.items():
             if thing.twin is None and (twin_id in elsewhere or twin_id not in positions):
                 thing.obstacle = thing.fact_obstacle = ELSEWHERE
@@ -304,8 +303,3 @@ class _Events:
 def _relayed(event: Event) -> Event:
     body = {**event.body, RELAYED_KEY: True}
     return replace(event, body=body, text=f'{event.text[:-1]},"{RELAYED_KEY}":true}}')
-
-
-def _named(entry: Entry) -> Iterable[str]:
-    event = entry.event
-    return filter(None, (event.parent, *event.named, *event.inputs, *entry.sensed.twin_ids))

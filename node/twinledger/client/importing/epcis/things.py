@@ -10,12 +10,13 @@ from twinledger.client.importing.lookups import ModelLibrary, existing_twins, wh
 from twinledger.client.importing.standard import Client
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.twins import Twin
-from twinledger.exchange.epcis.facts import SERIES, Fact, is_fact, values_of
+from twinledger.consortium.identities import IdentityRecord, identity_key
+from twinledger.exchange.epcis.facts import SERIES, Fact, changes_of, is_fact
 from twinledger.exchange.epcis.identifiers import label_of
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.records import Series
 from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
@@ -147,19 +148,26 @@ class Things(dict[str, Thing]):
 
     async def may_state(self, thing: Thing, fact: Fact) -> bool:
         """Returns whether this identity may make the change that a fact stands for."""
-        paths = [f"reported/{each}" for each in values_of(fact)]
-        if target := fact.get("target"):
-            paths.append(f"relationship/{fact.get('relationship')}/{target}")
-        return not any([await self.is_denied(thing, each) for each in paths])
+        return not any([await self.is_denied(thing, each) for each in changes_of(fact)])
 
     async def is_denied(self, thing: Thing, path: str) -> bool:
         """Returns whether a path of another member's twin is closed to this identity."""
         if thing.twin is None or thing.twin.owner == self.member:
             return False  # if that is denied, the import should stop
         if (key := (thing.id, path)) not in self._denied:
-            needed = Permission.RELATE if path.startswith("relationship/") else Permission.WRITE
             rights = await self._client.reads.explanation(thing.id, path, "", self._seconds)
             self._denied[key] = not any(
-                each.allowed for each in rights.decisions if each.permission is needed
+                each.allowed for each in rights.decisions if each.permission is needed_for(path)
             )
         return self._denied[key]
+
+
+def needed_for(path: str) -> Permission:
+    """Returns the permission to change a path."""
+    return Permission.RELATE if path.startswith("relationship/") else Permission.WRITE
+
+
+async def identity_record(client: Client, name: str) -> IdentityRecord:
+    """Returns the record of an identity that exists."""
+    raw = await client.reads.state_record(identity_key(IdentityName(name)))
+    return IdentityRecord.decode(IdentityName(name), raw or b"")

@@ -2,7 +2,6 @@
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping
-from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
@@ -14,13 +13,13 @@ from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.epcis.log import read_samples
 from twinledger.client.importing.epcis.samples import Readings, Sample
-from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
+from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things, identity_record
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.standard import Client
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.custody import ENTRIES_MAX, read_custody
 from twinledger.client.series_reads import SeriesReader
-from twinledger.exchange.epcis.events import BadEventError, Event
+from twinledger.exchange.epcis.events import Event
 from twinledger.exchange.epcis.facts import SERIES, Fact
 from twinledger.exchange.epcis.sensors import Reading, sensed
 from twinledger.exchange.records import Position
@@ -29,7 +28,9 @@ from twinledger.inputs.fitting import Slot
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
+from twinledger.ledger.names import member_of
 from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.access import READ_ALL
 from twinledger.twins.series.corrections import SampleChange
 
 READING_REASON: Final = "A reading of the wrong EPCIS event "
@@ -170,19 +171,21 @@ async def _upheld(
         async for event in _logged(client, reader, each):
             if event.is_declaration:
                 declared.add(event.key)
-            with suppress(BadEventError):
-                subjects, readings, _ = sensed(event)
-                for it in twin_ids.intersection(subjects):
-                    stated += [(event.key, it, one) for one in wanted[it].intersection(readings)]
+            subjects, readings, _ = sensed(event)
+            for it in twin_ids.intersection(subjects):
+                stated += [(event.key, it, one) for one in wanted[it].intersection(readings)]
         upheld |= {(it, reading): each for key, it, reading in stated if key not in declared}
     if reader.lacking["hidden"] or reader.lacking["pruned"]:
-        text = "some logged events are private to others, or pruned. If one states a reading that"
+        text = "some logged events are hidden from you, or pruned. If one states a reading that"
         warn([Finding("UNREAD_EVENTS", f"{text} is withdrawn now, import that event again.")])
     return upheld
 
 
 async def _logged(client: Client, reader: LogReader, member: str) -> AsyncIterator[Event]:
-    for log in filter(is_genuine, await logs(client.reads, member)):
+    own, importer = await logs(client.reads, member), client.writer.sender.signer().identity
+    if not own and member != member_of(importer):  # it has none, or they are hidden
+        reader.lacking["hidden"] += (await identity_record(client, importer)).role not in READ_ALL
+    for log in filter(is_genuine, own):
         for series in series_of(log):
             async for event in reader.events(log, series):
                 yield event
