@@ -249,3 +249,8 @@ def test_a_repeat_carries_out_no_unpacking_of_a_writer_without_the_right(site, l
     facts = [(1_772_445_600_000_000, {"action": "DELETE", "relationship": "contains"})]
     site.client("polar/admin").twins.record(pallet_id, {"epcis": facts})
     assert plan(packed).new.total == 0
+
+
+def test_a_reading_of_null_is_counted(plan):
+    made = plan(measuring(6, new_box()[0], {4: None, 5: 5.0}))
+    assert made.losses == {"sensor values that are no plain numbers": 1}

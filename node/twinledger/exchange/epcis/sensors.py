@@ -67,6 +67,7 @@ def sensed(event: Event) -> Sensed:
         shared = {key: metadata[key] for key in ("time", "endTime", "deviceID") if key in metadata}
         for report in (shared | each for each in items(element, "sensorReport", dict)):
             other_count += len(_OTHERS & report.keys())
+            other_count += sum(report.get(each, 0) is None for each in _NUMBERS)
             for reading in _readings(report, event.time_us):
                 by_series[reading.series][typed(report, "deviceID", str)].append(reading)
     readings = [
