@@ -18,7 +18,7 @@ from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, suppress_codes
 
 _REMEMBER_SECONDS: Final = 300.0
-_SLOTS: Final[dict[str, Slot]] = {Kind.SAMPLE: Slot.SERIES, Kind.PROPERTY: Slot.REPORTED}
+SLOTS: Final[dict[str, Slot]] = {Kind.SAMPLE: Slot.SERIES, Kind.PROPERTY: Slot.REPORTED}
 
 
 async def model_to_fit(models: TwinModels, rows: Sequence[Row]) -> ResolvedModel | None:
@@ -30,7 +30,7 @@ async def model_to_fit(models: TwinModels, rows: Sequence[Row]) -> ResolvedModel
     first = rows[0]
     if not any(row.unit for row in rows):
         hint, values = models.hints.get(first.twin, ""), (decode(row.value) for row in rows)
-        if await models.seem_to_fit(hint, _SLOTS[first.kind], first.name, values):
+        if await models.seem_to_fit(hint, SLOTS[first.kind], first.name, values):
             return None
     return await models.of_twin(first.twin, age_seconds=_REMEMBER_SECONDS)
 
@@ -44,7 +44,7 @@ def fitted(row: Row, model: ResolvedModel, log: Callable[[str], None], *, is_unt
     def doubt(reason: str) -> None:
         log(f"{row.name} is converted as a temperature, but {reason}")
 
-    slot, unit = _SLOTS[row.kind], unit_under(row.name, row.unit)
+    slot, unit = SLOTS[row.kind], unit_under(row.name, row.unit)
     value = converted(decode(row.value), unit, model.unit_of(slot, row.name), doubt)
     if is_untyped:
         if isinstance(value, str):

@@ -90,11 +90,13 @@ def opcua(
         _browse(config, settings, browse, under)
     elif create_twins:
         creator = Identity.load(create_twins, ask_passphrase)
-        twins, units = platform.run_with_sockets(checking.create_twins(settings, creator))
+        work = checking.create_twins(settings, creator)
+        twins, public, private = platform.run_with_sockets(work)
         text = f"Created {plural(len(twins), 'twin')}."
-        if units:
-            text += f" Noted {plural(units, 'unit')} in public, under {destinations.UNITS}."
-        print_answer({"created": twins, "units": units}, text)
+        for count, how in (public, "in public"), (private, "in private"):
+            if count:
+                text += f" Noted {plural(count, 'unit')} {how}, under {destinations.UNITS}."
+        print_answer({"created": twins, "units": public + private, "public_units": public}, text)
     elif check:
         results = checking.check(settings, identity_of(config, settings.ledger))
         if not platform.run_with_sockets(print_checks(results)):
@@ -104,8 +106,8 @@ def opcua(
         raise LedgerError(Code.CONFIG_INVALID, f"{config} has no [[variables]]", next_step=step)
     else:
         identity = identity_of(config, settings.ledger)
-        work = running.run(settings, identity, print_problem, _print_subscription)
-        platform.run_with_sockets(platform.until_stopped(work))
+        run = running.run(settings, identity, print_problem, _print_subscription)
+        platform.run_with_sockets(platform.until_stopped(run))
 
 
 def _print_subscription(count: int) -> None:

@@ -66,15 +66,8 @@ class _Stretch:
     ) -> None:
         self.variable, self.point, self.is_finished = variable, b"", False
         self._intake, self._is_retry = intake, isinstance(end, Gap)
-        if isinstance(end, Gap):
-            start_us, self.end_us, self._outage_us = end.previous_us, end.before_us, end.after_us
-        else:
-            start_us, self.end_us = variable.known_us, end.time_us
-            # A source that delivers late may have had older values still to come.
-            is_prompt = end.time_us > variable.watched_us and not variable.lags
-            is_known = is_prompt and not session.clock_error
-            self._outage_us = intake.outage_start(variable, end.time_us) if is_known else 0
-        self.reached_us = start_us
+        self.end_us = end.before_us if isinstance(end, Gap) else end.time_us
+        self.reached_us = end.after_us if isinstance(end, Gap) else variable.known_us
         """The values up to this time are stored, or lie in a gap."""
         self._ends_well = isinstance(end, Gap) or isinstance(end.outcome, Reading)
         is_recent = session.started_us - session.lead_us > variable.watched_us
@@ -126,8 +119,7 @@ class _Stretch:
             cause = Cause.SERVER_DOWN
         self._intake.note_read(self.variable, previous_us, time_us)
         if cause:
-            after_us = self._outage_us if previous_us < self._outage_us < time_us else previous_us
-            self._intake.note_gap(self.variable, previous_us, range(after_us, time_us), cause)
+            self._intake.note_gap(self.variable, range(previous_us, time_us), cause)
         self.reached_us, self._doubt = time_us, None
 
     def finish(self) -> None:

@@ -7,12 +7,14 @@ from typing import Final, TypeAlias
 from asyncua import ua
 from asyncua.ua.attribute_ids import AttributeIds
 
-from twinledger.client import Identity, Ledger, connect, operations
+from twinledger.client import Finding, Identity, Ledger, connect, operations
+from twinledger.client.internal.connection import redirected, warn
 from twinledger.connectors.opcua.destinations import (
     UNITS,
     Destination,
     ledger_of,
     look_up,
+    resume,
     unit_error,
 )
 from twinledger.connectors.opcua.session import Session, batches, open_session
@@ -25,11 +27,15 @@ from twinledger.inputs.units import to_model
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import first_few
 from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.private.collections import is_custodian
 
 Result: TypeAlias = tuple[str, str | LedgerError]
+_PrivateUnits: TypeAlias = dict[tuple[str, tuple[str, ...]], dict[str, str]]
+"""The properties that name units, by their twin and their readers."""
 
 _FAULTS_LISTED: Final = 10
 _OPERATIONS_PER_TRANSACTION: Final = 50
+_PRIVATE_UNITS_PER_TRANSACTION: Final = 16
 _HISTORY_READ: Final = 1 << ua.AccessLevel.HistoryRead
 
 
@@ -136,25 +142,53 @@ def _lacks_unit(destination: Destination) -> bool:
     )
 
 
-async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str], int]:
+async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str], int, int]:
     """Creates the missing twins, and notes the units of new destinations that have no model.
 
     Returns:
-        The ids of those twins, and the number of units.
+        The ids of those twins, and the numbers of public and of private units.
     """
     variables = [Variable(each) for each in settings.variables]
     async with open_session(settings.server) as session:
         await (await Subscription.create(session, settings.server)).give_units(variables)
     async with connect(profile=settings.ledger.profile, identity=identity) as ledger:
         destinations = await look_up(ledger, variables)
-        missing, units = sorted(_missing_twins(destinations)), []
-        for each in filter(_lacks_unit, destinations):
-            each.resume()
-            variable = each.variable
-            if not (each.has_model or each.is_hidden or variable.latest_us):
-                unit = {UNITS + variable.name: variable.unit}
-                units.append(operations.update_twin(variable.twin, set=unit))
-        changes = [*map(operations.create_twin, missing), *units]
+        missing = sorted(_missing_twins(destinations))
+        await resume(
+            ledger, bare := [it for it in destinations if _lacks_unit(it) and not it.model]
+        )
+        public = []
+        private: _PrivateUnits = defaultdict(dict)
+        for each in (it for it in bare if not (it.is_hidden or it.variable.latest_us)):
+            twin_id, unit = each.variable.twin, {UNITS + each.variable.name: each.variable.unit}
+            if (readers := _readers(settings, each)) is None:
+                public.append(operations.update_twin(twin_id, set=unit))
+            else:
+                private[twin_id, readers] |= unit
+        changes = [*map(operations.create_twin, missing), *public]
         for batch in batches(changes, _OPERATIONS_PER_TRANSACTION):
             await ledger.submit(*batch)
-    return missing, len(units)
+        await _note_private(ledger, private)
+    return missing, len(public), sum(map(len, private.values()))
+
+
+async def _note_private(ledger: Ledger, units: _PrivateUnits) -> None:
+    """Gives one warning of each kind, since each unit would get the same."""
+    findings = list[Finding]()
+    with redirected(findings.append):
+        for (twin_id, readers), own in units.items():
+            for part in batches([*own.items()], _PRIVATE_UNITS_PER_TRANSACTION):
+                await ledger.twins.update(twin_id, set=dict(part), readers=readers)
+    warn({each.code: each for each in reversed(findings)}.values())
+
+
+def _readers(settings: Settings, destination: Destination) -> tuple[str, ...] | None:
+    """Returns who may read a unit besides the own member; None if its series is public."""
+    twin, variable = destination.twin, destination.variable
+    if twin and any(each.name == variable.name for each in twin.private_series):
+        return ()  # the settings may name readers that it has lost
+    sections = variable.mapping, settings.outbox
+    if not any(each.is_private() for each in sections):
+        return None
+    readers = next((each.readers for each in sections if each.readers is not None), ())
+    return tuple(each for each in readers if not is_custodian(each))  # only a series may have it

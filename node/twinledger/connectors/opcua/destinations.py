@@ -6,20 +6,24 @@ else the twin's property ``units/NAME`` must name that unit.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
-from typing import Final
+from typing import Any, Final
 
-from twinledger.client import Identity, Ledger, Section, Twin, connect
-from twinledger.client.internal.connection import RETRYABLE, redirected
-from twinledger.client.internal.reading import for_each
+from twinledger.client import Identity, Ledger, Section, Twin, Value, connect
+from twinledger.client.internal.connection import RETRYABLE, redirected, session_of
+from twinledger.client.internal.reading import PlainReads, for_each
 from twinledger.client.internal.writing import planner_of
+from twinledger.connectors.fitting import SLOTS, fitted
 from twinledger.connectors.opcua.settings import Settings
 from twinledger.connectors.opcua.variables import Variable, is_same_unit
-from twinledger.connectors.readings import Kind
-from twinledger.inputs.fitting import Slot
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.connectors.readings import Kind, Row
+from twinledger.inputs.fitting import ResolvedModel
+from twinledger.ledger.canonical import decode, encode
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.limits import DAY_US
 from twinledger.proofs.wording.phrases import time_text
+from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 UNITS: Final = "units/"
 _TIMEOUT_SECONDS: Final = 10.0
@@ -38,44 +42,83 @@ class Destination:
 
     Attributes:
         twin: None if it is missing, or this identity may not read it.
-        is_hidden: Whether it may have a value that this identity cannot read.
-        has_model: Whether the twin has a registered model.
-        model_unit: The unit to which that has its values converted.
+        model: The twin's registered model, if it has one.
+        reported: Its properties, with the private ones that this identity may read.
+        is_hidden: Whether it has a value or a unit that this identity cannot read, or may have.
     """
 
     def __init__(self, variable: Variable) -> None:
         self.variable = variable
         self.twin: Twin | None = None
-        self.is_hidden, self.has_model, self.model_unit = False, False, ""
+        self.model: ResolvedModel | None = None
+        self.reported: Mapping[str, Value] = {}
+        self.is_hidden = False
+
+    @property
+    def model_unit(self) -> str:
+        """The unit to which the model has its values converted."""
+        variable = self.variable
+        return self.model.unit_of(SLOTS[variable.kind], variable.name) if self.model else ""
 
     @property
     def noted_unit(self) -> str:
         """The unit that the twin's property names."""
-        properties = self.twin.properties if self.twin else ()
-        path = Section.REPORTED, UNITS + self.variable.name
-        return next((str(it.value) for it in properties if (it.section, it.path) == path), "")
+        return str(self.reported.get(UNITS + self.variable.name, ""))
 
-    def resume(self) -> None:
+    async def resume(self, ledger: Ledger) -> None:
         """Gives the variable its position. Raises if the ledger can tell it later, but not now."""
         variable, twin = self.variable, self.twin
-        if twin and variable.kind is Kind.PROPERTY:
-            for each in twin.properties:
-                is_own = (each.section, each.path) == (Section.REPORTED, variable.name)
-                if is_own and each.origin.observed_at_us:
-                    variable.resume_from(each.origin.observed_at_us, each.value)
-        elif twin:
-            for series in (it for it in twin.series if it.name == variable.name):
-                variable.resume_from(series.latest_us, series.value)
-            for sample in (it for it in twin.private_latest if it.name == variable.name):
-                if sample.error and sample.error.code in _PASSING:
-                    raise sample.error
-                if sample.time_us is not None:
-                    variable.resume_from(sample.time_us, sample.value)
-                elif sample.error and sample.error.code is not Code.SERIES_ERASED:
-                    self.is_hidden = True
-        self.is_hidden |= bool(twin and twin.partial and not variable.latest_us)
+        try:
+            values = await self._latest_values(ledger, twin) if twin else []
+        except LedgerError as error:
+            if error.code in _PASSING:
+                raise
+            values, self.is_hidden = [], error.code is not Code.SERIES_ERASED
+        if values:
+            time_us = max(at_us for at_us, _ in values)
+            last = [value for at_us, value in values if at_us == time_us]
+            variable.resume_from(time_us, lambda value: self._as_stored(value) in last)
+        for each in twin.opened if twin else ():
+            if each.error and each.path == f"{Section.REPORTED}/{UNITS}{variable.name}":
+                if each.error.code in _PASSING:
+                    raise each.error
+                self.is_hidden = True
+        self.is_hidden |= bool(twin and twin.partial and not values)
         variable.stored_unit = "" if self.model_unit else self.noted_unit
         variable.has_position = True
+
+    async def _latest_values(self, ledger: Ledger, twin: Twin) -> list[tuple[int, Any]]:
+        """Returns the latest with its time, and all from then on that corrections took away."""
+        name, values = self.variable.name, list[tuple[int, Any]]()
+        if self.variable.kind is Kind.PROPERTY:
+            own = (
+                it for it in twin.properties if (it.section, it.path) == (Section.REPORTED, name)
+            )
+            return [(at_us, it.value) for it in own if (at_us := it.origin.observed_at_us)]
+        public = [each for each in twin.series if each.name == name]
+        private = [each for each in twin.private_latest if each.name == name]
+        if not (public or private or await _was_withdrawn(ledger, twin, name)):
+            return []
+        values += [(each.latest_us, each.value) for each in public]
+        for each in private:
+            if each.error or each.gaps:
+                raise each.error or LedgerError(Code.SERIES_IS_PRIVATE)
+            values += [] if each.time_us is None else [(each.time_us, each.value)]
+        start_us = values[0][0] if values else None
+        corrections = await ledger.twins.corrections(twin.id, name, start_us)
+        return values + [(it.time_us, it.old) for each in corrections for it in each.changes]
+
+    def _as_stored(self, value: Value) -> object:
+        """Returns a value of the server as the ledger would have it."""
+        variable = self.variable
+        if self.model:
+            row = Row(
+                variable.kind, variable.twin, variable.name, 0, encode(value), 0, variable.unit
+            )
+            with suppress_codes(Code.UNIT_MISMATCH, Code.MODEL_VIOLATION):
+                row = fitted(row, self.model, lambda _doubt: None, is_untyped=False)
+                return self.model.fit(SLOTS[variable.kind], variable.name, decode(row.value))
+        return value
 
     def takes_unit(self) -> bool:
         """Returns whether values in the variable's present unit can follow the stored ones."""
@@ -83,12 +126,20 @@ class Destination:
         return bool(unit and (self.model_unit or is_same_unit(unit, self.noted_unit)))
 
 
+async def _was_withdrawn(ledger: Ledger, twin: Twin, series: str) -> bool:
+    """A public series leaves its twin with its last sample. Proving that it had none is slow."""
+    if twin.version == 1:
+        return False
+    session = session_of(ledger)
+    tomorrow_us = (session.time.now_us // DAY_US + 1) * DAY_US
+    request = GetTotalsRequest(twin_id=twin.id, series=series, to_us=tomorrow_us)
+    return any(each.corrections for each in await PlainReads(session).totals(request, None))
+
+
 async def look_up(ledger: Ledger, variables: Iterable[Variable]) -> list[Destination]:
     """Returns the destinations of some variables. It reads each twin once."""
-    destinations, by_twin = (
-        [*map(Destination, variables)],
-        defaultdict[str, list[Destination]](list),
-    )
+    destinations = [*map(Destination, variables)]
+    by_twin = defaultdict[str, list[Destination]](list)
     for destination in destinations:
         by_twin[destination.variable.twin].append(destination)
 
@@ -101,16 +152,21 @@ async def look_up(ledger: Ledger, variables: Iterable[Variable]) -> list[Destina
             for each in by_twin[twin_id]:
                 each.is_hidden = error.code is Code.ACCESS_DENIED
             return
-        model = await planner_of(ledger).models.get(twin.model)
+        model, reported = await planner_of(ledger).models.get(twin.model), twin.reported
         for each in by_twin[twin_id]:
-            slot = Slot.SERIES if each.variable.kind is Kind.SAMPLE else Slot.REPORTED
-            each.twin, each.has_model = twin, model is not None
-            each.model_unit = model.unit_of(slot, each.variable.name) if model else ""
+            each.twin, each.model, each.reported = twin, model, reported
 
     await ledger.linearize()
     with redirected(lambda _warning: None):  # about periods that no position depends on
         await for_each(by_twin, read)
     return destinations
+
+
+async def resume(ledger: Ledger, destinations: Iterable[Destination]) -> None:
+    """Does `Destination.resume` for several at a time."""
+    by_subject = {each.variable.subject: each for each in destinations}
+    with redirected(lambda _warning: None):
+        await for_each(by_subject, lambda subject: by_subject[subject].resume(ledger))
 
 
 def unit_error(variable: Variable) -> LedgerError:
@@ -119,8 +175,8 @@ def unit_error(variable: Variable) -> LedgerError:
         f"its unit is now {variable.unit or 'missing'}, but the {variable.subject} is in "
         f"{variable.stored_unit}"
     )
-    if variable.latest_us > variable.watched_us > 0:
-        detail += f"; values after {time_text(variable.watched_us)} may be in either"
+    if variable.latest_us > variable.checked_us > 0:
+        detail += f"; values after {time_text(variable.checked_us)} may be in either"
     step = (
         "Map it to a new series. If the numbers mean what they did, give their unit under "
         f"[[variables]], and in the twin's property {UNITS}{variable.name} if that has no model."

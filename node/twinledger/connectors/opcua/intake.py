@@ -91,26 +91,16 @@ class Intake:
         if not _is_good(change) and (not is_later or time_us == variable.bad_us):
             return False
         if variable.has_other_unit:  # the history does not say which of its values have which
-            after_us = self.outage_start(variable, time_us) or variable.known_us
-            period = range(min(after_us, time_us - 1), max(time_us, variable.known_us + 1))
+            after_us = min(variable.checked_us or variable.known_us, time_us - 1)
             variable.close_gaps(0, Cause.UNIT)
-            self.note_gap(variable, variable.known_us, period, Cause.UNIT)
+            self.note_gap(
+                variable, range(after_us, max(time_us, variable.known_us + 1)), Cause.UNIT
+            )
             return False
-        # The history cannot tell which values of a period that came twice are stored.
-        went_back = not is_later or variable.latest_us < variable.highest_us
-        if _is_good(change) and went_back and variable.latest_us not in (0, time_us):
+        if _has_doubtful_time(variable, change):
             times = variable.latest_us, min(time_us, variable.known_us)
-            period = range(min(times) - 1, max(times) + 1)
-            self.note_gap(variable, period.start, period, Cause.CLOCK)
+            self.note_gap(variable, range(min(times) - 1, max(times) + 1), Cause.CLOCK)
         return is_later and variable.phase is Phase.BEHIND
-
-    def outage_start(self, variable: Variable, end_us: int) -> int:
-        """Returns the earliest source time of a change that was missed before this one, or 0.
-
-        It counts back by the outage's length, so it holds whatever the source's clock shows.
-        """
-        is_known = 0 < variable.watched_us < self.now_us
-        return end_us - (self.now_us - variable.watched_us) if is_known else 0
 
     def _take(self, variable: Variable, change: Change) -> None:
         if not isinstance(reading := change.outcome, Reading):
@@ -121,13 +111,13 @@ class Intake:
             self.counts["repeat"] += 1
             self._note_recovery(variable)
             if time_us == variable.latest_us or not is_timed:
-                variable.note_value(reading.value, needs_digest=not is_timed)
+                variable.note_value(reading.value)
         else:
             if variable.gaps:  # their history would bring this value again
                 variable.close_gaps(time_us, Cause.CLOCK)
-            variable.lags |= variable.phase is Phase.LIVE and time_us < variable.watched_us
             self.add(variable, change, "live")
         variable.phase, variable.stored_unit = Phase.LIVE, variable.unit
+        variable.checked_us = min(variable.checked_us or time_us, time_us)
         self._changed.add(variable)
 
     def _take_bad(self, variable: Variable, change: Change) -> None:
@@ -169,8 +159,7 @@ class Intake:
             detail = f"by {back_us // 60_000_000:,} minutes, for {variable.label}"
             self._problems.report(_VARIABLES, LedgerError(Code.CLOCK_WENT_BACK, detail))
         self._note_recovery(variable)
-        is_vague = not change.has_source_time or change.time_us == variable.latest_us
-        variable.note_value(change.outcome.value, needs_digest=is_vague)
+        variable.note_value(change.outcome.value)
         variable.latest_us = change.time_us
         if variable.highest_us < change.time_us <= self.now_us + SAMPLE_LEAD_US_MAX:
             variable.highest_us = change.time_us
@@ -178,9 +167,9 @@ class Intake:
         self._changed.add(variable)
         self.counts[outcome] += 1
 
-    def note_gap(self, variable: Variable, previous_us: int, period: range, cause: Cause) -> None:
+    def note_gap(self, variable: Variable, period: range, cause: Cause) -> None:
         """Adds a gap, which is stored with the next readings."""
-        variable.add_gap(previous_us, period, cause, self.now_us)
+        variable.add_gap(period, cause, self.now_us)
         self._changed.add(variable)
         self.gap_count += 1
         detail = f"{cause}, for the {variable.subject}"
@@ -192,12 +181,12 @@ class Intake:
         self._changed.add(variable)
 
     async def note_watched(self, variables: Iterable[Variable], until_us: int) -> None:
-        """Stores that those that have caught up have missed nothing up to a time."""
+        """Stores that those that have caught up have missed nothing, and have kept their units."""
         for variable in variables:
             if not (
                 variable.phase is Phase.BEHIND or variable.has_other_unit or variable.open_gaps()
             ):
-                variable.watched_us = until_us
+                variable.watched_us, variable.checked_us = until_us, variable.latest_us
                 self._changed.add(variable)
         await self.commit()
 
@@ -224,6 +213,15 @@ class Intake:
             self._problems.resolve(variable.label, quiet_seconds=_QUIET_SECONDS)
         if not self._troubled:
             self._problems.resolve(OTHERS, Code.VALUE_NOT_GOOD, _QUIET_SECONDS)
+
+
+def _has_doubtful_time(variable: Variable, change: Change) -> bool:
+    """The history cannot tell which values of a period that came twice are stored."""
+    if not (isinstance(change.outcome, Reading) and variable.latest_us):
+        return False
+    if change.time_us == variable.latest_us:
+        return variable.is_latest(change.outcome.value) is False
+    return change.time_us <= variable.known_us or variable.latest_us < variable.highest_us
 
 
 def _is_good(change: Change) -> bool:

@@ -14,7 +14,13 @@ from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.connectors import Outbox, Problem
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.opcua.backfill import History
-from twinledger.connectors.opcua.destinations import ledger_of, look_up, unit_error
+from twinledger.connectors.opcua.destinations import (
+    Destination,
+    ledger_of,
+    look_up,
+    resume,
+    unit_error,
+)
 from twinledger.connectors.opcua.intake import Intake
 from twinledger.connectors.opcua.session import Session, open_session
 from twinledger.connectors.opcua.settings import Settings
@@ -46,6 +52,11 @@ _REVIEW_SECONDS: Final = 30.0
 """How often it checks the units, stores how long it has watched, and looks for open gaps."""
 _LEDGER_SECONDS: Final = 20.0
 """How long a new subscription waits for the ledger's answer about some of its variables."""
+_UNSEEN: Final = (
+    "%s cannot read what the ledger has of the %s (%s in all): its twin is missing, or hidden in "
+    "whole or part. If another outbox has recorded it, its present value may be doubled, and "
+    "values since then may be missing without a gap. Check its samples and its unit then."
+)
 
 _logger = logging.getLogger(__name__)
 
@@ -192,17 +203,16 @@ class _Connector:
         return variable.has_position and has_fitting_unit
 
     async def _ask_ledger(self, variables: Sequence[Variable]) -> None:
-        asked_us, hidden = platform.now_us(), []
+        asked_us, new = platform.now_us(), list[Destination]()
         try:
             async with ledger_of(self._settings, self._identity) as ledger:
-                destinations = await look_up(ledger, variables)
-            for each in destinations:
-                if not (variable := each.variable).has_position:
-                    each.resume()
-                    variable.bad_us = self._waiting_since_us  # so the wait counts as an outage
-                    hidden += [variable.subject] * each.is_hidden
-                if each.takes_unit():
-                    self._accepted_units[variable] = variable.unit
+                for each in await look_up(ledger, variables):
+                    if each.takes_unit():
+                        self._accepted_units[each.variable] = each.variable.unit
+                    if not each.variable.has_position:
+                        each.variable.bad_us = self._waiting_since_us  # the wait is an outage
+                        new.append(each)
+                await resume(ledger, new)
         except LedgerError as error:
             self._waiting_since_us = self._waiting_since_us or asked_us
             if not all(each.has_position for each in variables):
@@ -214,11 +224,10 @@ class _Connector:
         else:
             self._waiting_since_us = 0
             self._problems.resolve(_UNPLACED, Code.READINGS_DELAYED)
-        if hidden:
+        placed = (each for each in new if each.variable.has_position)
+        if unseen := [it.variable.subject for it in placed if it.is_hidden or not it.twin]:
             _logger.warning(
-                "%s may not read the %s (%s in all), so a present value that the ledger has "
-                "already is recorded again. Compare the latest samples, and withdraw any double.",
-                *(self._identity.name, hidden[0], plural(len(hidden), "variable")),
+                _UNSEEN, self._identity.name, unseen[0], plural(len(unseen), "variable")
             )
 
     def why_not_ready(self) -> str:

@@ -2,9 +2,9 @@
 
 These are marks of the outbox, stored in one step with the readings that change them:
 
-    opcua/at/SUBJECT     [latest, highest, bad, watched, unit, lags], as `Variable` explains them
-    opcua/gaps/SUBJECT   a list of [after, before, cause, noticed, previous], as in `Gap`
-    opcua/value/SUBJECT  [latest, digest of that value], if its time does not tell it from others
+    opcua/at/SUBJECT     [latest, highest, bad, watched, unit, checked], as in `Variable`
+    opcua/gaps/SUBJECT   a list of [after, before, cause, noticed, watched], as in `Gap`
+    opcua/value/SUBJECT  [latest, digest of that value], since a source's time may be stuck
 
 SUBJECT is the destination, as in `Row.subject`, since that is where a value would be doubled.
 """
@@ -38,7 +38,7 @@ class Cause(StrEnum):
     HISTORY_FAILED = "the history could not be read yet"
     HISTORY_SHORT = "the server's history does not cover it"
     SERVER_DOWN = "the server was down"
-    CLOCK = "a clock went back"
+    CLOCK = "a clock went back or stood still"
     UNIT = "its unit changed"
     SEVERAL = "several gaps, and the values between them"
 
@@ -58,8 +58,8 @@ class Phase(Enum):
 class Gap:
     """A period in which values of a series or a property may be missing.
 
-    `cause` is a name of `Cause`, or one that a later release has stored. `previous_us` is the time
-    of the value before it, from which a history is read.
+    `cause` is a name of `Cause`, or one that a later release has stored. The period cannot begin
+    at `watched_us`, which is that of `Variable`: a source may deliver its values any time later.
     """
 
     kind: Kind
@@ -69,7 +69,7 @@ class Gap:
     before_us: int
     cause: str
     noticed_us: int
-    previous_us: int
+    watched_us: int
 
 
 class Variable:
@@ -81,7 +81,7 @@ class Variable:
         bad_us: The time of the last value that was no reading, or else of the first start.
         watched_us: By this machine's clock, no change was missed up to then, except in `gaps`.
         stored_unit: The unit of the stored values.
-        lags: Whether a change has ever come with a time before `watched_us`.
+        checked_us: The values up to this time are surely in that unit; 0 if it is not known.
         has_position: Whether the outbox or the ledger has said what is stored.
         unit: The unit of the values that come now.
         queue_size: How many values the server keeps for it between two of its messages.
@@ -95,9 +95,9 @@ class Variable:
         self.twin, self.name, self.label = row.twin, row.name, f"variable {mapping.node}"
         position = mark(_POSITION + self.subject)
         self.has_position = position is not None
-        stored: tuple[int, int, int, int, str, bool] = position or (0, 0, 0, 0, "", False)
+        stored: tuple[int, int, int, int, str, int] = position or (0, 0, 0, 0, "", 0)
         self.latest_us, self.highest_us, self.bad_us, self.watched_us = stored[:4]
-        self.stored_unit, self.lags = stored[4:]
+        self.stored_unit, self.checked_us = stored[4:]
         self.phase, self.unit, self.queue_size = Phase.BEHIND, "", 1
         self.gaps = [Gap(self.kind, *row[1:3], *it) for it in mark(_GAPS + self.subject) or ()]
         self._stored_gaps = [*self.gaps]
@@ -105,7 +105,8 @@ class Variable:
         """The value at `latest_us`, if this process has seen it."""
         digest_us, digest = mark(_VALUE + self.subject) or (0, b"")
         self._digest: bytes = digest if digest_us == self.latest_us else b""
-        self._is_resumed = self._needs_digest = False
+        self._is_on_ledger: Callable[[Value], bool] | None = None
+        self._needs_digest = False
 
     @property
     def known_us(self) -> int:
@@ -117,41 +118,43 @@ class Variable:
         """Whether its values come in another unit than the stored ones did."""
         return bool(self.stored_unit) and not is_same_unit(self.unit, self.stored_unit)
 
-    def resume_from(self, time_us: int, value: Value) -> None:
-        """Takes the ledger's latest value for the one that was stored last."""
+    def resume_from(self, time_us: int, is_on_ledger: Callable[[Value], bool]) -> None:
+        """Takes the ledger's latest value, which a function recognises, for the last stored one."""
         self.latest_us = self.highest_us = time_us
-        self._digest, self._is_resumed = _digest_of(value), True
+        self._is_on_ledger = is_on_ledger
+
+    def is_latest(self, value: Value) -> bool | None:
+        """Returns whether this is the value at `latest_us`; None if that is not known."""
+        if self._value is not None:
+            return value == self._value
+        if self._is_on_ledger:
+            return self._is_on_ledger(value)
+        return _digest_of(value) == self._digest if self._digest else None
 
     def is_repeat(self, time_us: int, value: Value, *, has_source_time: bool) -> bool:
         """Returns whether a value from the subscription is stored already, or may be."""
         if self.phase is Phase.LIVE:
             return time_us == self.latest_us and value == self._value
-        is_seen = self._value is not None
-        is_same = value == self._value if is_seen else _digest_of(value) == self._digest
-        if is_same and not has_source_time:
-            return True
-        if time_us == self.latest_us:
-            # The ledger's value may be converted or corrected, so only our own digest can differ.
-            return is_same or not (is_seen or (self._digest and not self._is_resumed))
+        if not self.has_other_unit:
+            if not has_source_time and self.is_latest(value):
+                return True
+            # The ledger's value may differ for another reason, such as a new model.
+            if time_us == self.latest_us and not self._is_on_ledger:
+                return self.is_latest(value) is not False
         return bool(self.latest_us) and time_us <= self.known_us
 
-    def note_value(self, value: Value, *, needs_digest: bool = False) -> None:
-        """Remembers the value at `latest_us`; with `needs_digest` also beyond this process."""
-        self._value, self._needs_digest = value, needs_digest
+    def note_value(self, value: Value) -> None:
+        """Remembers the value at `latest_us`."""
+        self._value, self._is_on_ledger, self._needs_digest = value, None, True
 
-    def add_gap(self, previous_us: int, period: range, cause: Cause, now_us: int) -> None:
-        """Notes a gap. One that overlaps the last one, and follows the same value, has grown."""
-        after_us, before_us, gaps = period.start, period.stop, self.gaps
-        same = (previous_us, cause.name)
-        if (
-            gaps
-            and (gaps[-1].previous_us, gaps[-1].cause) == same
-            and after_us <= gaps[-1].before_us
-        ):
+    def add_gap(self, period: range, cause: Cause, now_us: int) -> None:
+        """Notes a gap. One that begins with the last one, and has its cause, has grown."""
+        gaps, times = self.gaps, (now_us, self.watched_us)
+        gap = Gap(self.kind, self.twin, self.name, period.start, period.stop, cause.name, *times)
+        if gaps and (gaps[-1].after_us, gaps[-1].cause) == (gap.after_us, gap.cause):
             last = gaps.pop()
-            after_us, before_us = min(after_us, last.after_us), max(before_us, last.before_us)
-        destination = self.kind, self.twin, self.name
-        gaps.append(Gap(*destination, after_us, before_us, cause.name, now_us, previous_us))
+            gap = replace(last, before_us=max(gap.before_us, last.before_us), noticed_us=now_us)
+        gaps.append(gap)
         if len(gaps) > GAPS_MAX:
             one, other = gaps[:2]
             merged = replace(
@@ -169,9 +172,8 @@ class Variable:
     def shorten_gap(self, from_us: int, to_us: int) -> None:
         """Takes a period off the start of open gaps, since the history has been read for it."""
         for gap in self.open_gaps():
-            if from_us <= gap.previous_us < to_us:
-                rest = replace(gap, previous_us=to_us, after_us=max(gap.after_us, to_us))
-                at = self.gaps.index(gap)
+            if from_us <= gap.after_us < to_us:
+                at, rest = self.gaps.index(gap), replace(gap, after_us=to_us)
                 self.gaps[at : at + 1] = [rest] if to_us < gap.before_us else []
 
     def close_gaps(self, from_us: int, cause: Cause) -> None:
@@ -183,14 +185,15 @@ class Variable:
     def take_marks(self) -> dict[str, Value]:
         """Returns the marks to store with its latest readings."""
         times = self.latest_us, self.highest_us, self.bad_us, self.watched_us
-        marks: dict[str, Value] = {_POSITION + self.subject: [*times, self.stored_unit, self.lags]}
+        position: Value = [*times, self.stored_unit, self.checked_us]
+        marks = {_POSITION + self.subject: position}
         if self._needs_digest:
             marks[_VALUE + self.subject] = [self.latest_us, _digest_of(self._value)]
             self._needs_digest = False
         if self.gaps != self._stored_gaps:
             self._stored_gaps = [*self.gaps]
             marks[_GAPS + self.subject] = [
-                [it.after_us, it.before_us, it.cause, it.noticed_us, it.previous_us]
+                [it.after_us, it.before_us, it.cause, it.noticed_us, it.watched_us]
                 for it in self.gaps
             ]
         return marks
@@ -202,9 +205,6 @@ def is_same_unit(one: str, other: str) -> bool:
 
 
 def _digest_of(value: Value) -> bytes:
-    """The ledger may give an integer back as a double."""
-    if isinstance(value, float) and value.is_integer():
-        value = int(value)
     return hashlib.blake2b(repr(value).encode(), digest_size=16).digest()
 
 

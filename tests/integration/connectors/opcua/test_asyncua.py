@@ -24,9 +24,9 @@ from tests.support.connectors.opcua import (
     until,
 )
 from tests.support.nodes.single_node import free_address
-from twinledger.client import Code, LedgerError, operations
+from twinledger.client import Code, LedgerError, Permission, operations
 from twinledger.connectors import private_rows, read_status, store
-from twinledger.connectors.opcua import backfill, browsing, running
+from twinledger.connectors.opcua import backfill, browsing, running, subscription
 from twinledger.connectors.opcua.session import open_session
 from twinledger.connectors.opcua.settings import ServerSection, load
 from twinledger.connectors.opcua.subscription import Subscription
@@ -236,6 +236,89 @@ def test_a_new_outbox_goes_on_from_the_values_that_the_ledger_has(site, plc, tmp
         assert [values(site, name, each) for each in ("still", "flow")] == [[0], [0, 1, 2]]
 
 
+def make_public(config):
+    config.write_text(config.read_text().replace('readers = ["member:insurer"]', ""))
+
+
+@pytest.mark.parametrize("is_public", [False, True])
+def test_a_new_outbox_does_not_bring_back_withdrawn_samples(site, plc, tmp_path, is_public):
+    machine, name = plc.machine()
+    twins = site.client().twins
+    twins.create(name)
+    nodes = [plc.variable(machine, each, history=100) for each in ("last", "all")]
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "last", "all")
+    if is_public:
+        make_public(config)
+    with connector(config, site):
+        plc.set(nodes[0], 1.0)
+        until_settled(config, 3)
+    twins.withdraw(name, "last", START_US + 10**6, reason="wrong")
+    twins.withdraw(name, "all", START_US, reason="wrong")
+    delete_outbox(tmp_path)
+    with connector(config, site):
+        for node in nodes:
+            plc.set(node, 2.0)
+        until_settled(config, 2)
+    assert [values(site, name, each) for each in ("last", "all")] == [[0, 2], [2]]
+
+
+@pytest.mark.parametrize("is_corrected", [False, True])
+def test_a_new_outbox_knows_a_converted_value_without_a_source_time(
+    site, plc, tmp_path, monkeypatch, is_corrected
+):
+    def without_times(variable, data, now_us, original=subscription.change_of):
+        return original(variable, ua.DataValue(data.Value), now_us)
+
+    monkeypatch.setattr(subscription, "change_of", without_times)
+    machine, name = plc.machine()
+    twins = site.client().twins
+    site.client().models.add(MODEL)
+    twins.create(name, model=MODEL["@id"])
+    heat = plc.variable(machine, "heat", 68.9, unit=FAHRENHEIT)
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "heat")
+    with connector(config, site):
+        until_settled(config, 1)
+    if is_corrected:
+        twins.correct(name, "heat", twins.get(name).private_latest[0].time_us, 7.0, reason="wrong")
+    delete_outbox(tmp_path)
+    with connector(config, site):
+        plc.set(heat, 212.0)
+        until(lambda: 100 in values(site, name, "heat"))
+    assert values(site, name, "heat") == [7 if is_corrected else 20.5, 100]
+
+
+def test_a_new_outbox_warns_if_the_twin_is_hidden_from_it(site, plc, tmp_path, caplog):
+    machine, name = plc.machine()
+    site.client().twins.create(name)
+    site.client().access.revoke(name, f"identity:{GATEWAY}", [Permission.READ])
+    plc.variable(machine, "flow")
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "flow")
+    make_public(config)
+    for _ in ("with a new outbox", "with the same"):
+        with connector(config, site):
+            until_settled(config, 1)
+    assert caplog.text.count("present value may be doubled") == 1
+
+
+@pytest.mark.parametrize("readers", [None, "member:insurer", "custodian"])
+def test_a_unit_is_as_private_as_its_series(site, plc, tmp_path, readers):
+    machine, name = plc.machine()
+    labels = [f"heat{number}" for number in range(17)]
+    for label in labels:
+        plc.variable(machine, label, unit=CELSIUS)
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, *labels)
+    if readers:
+        config.write_text(config.read_text().replace("member:insurer", readers))
+    else:
+        make_public(config)
+    site.identity("clinic").save(key := tmp_path / "admin.key")
+    printed = command("opcua", config, "--create-twins", key).output
+    assert printed.count("Warning") == (readers == "member:insurer")
+    assert f"Noted 17 units in {'private' if readers else 'public'}" in printed
+    twin = site.client().twins.get(name)
+    assert (len(twin.reported), len(twin.properties)) == (17, 0 if readers else 17)
+
+
 def test_a_new_variable_waits_for_the_ledger_and_then_gets_its_history(
     site, plc, tmp_path, monkeypatch
 ):
@@ -276,7 +359,7 @@ def test_a_twin_without_a_model_keeps_its_unit_and_takes_no_other(site, plc, tmp
         with connector(config, site) as problems:
             assert "is in degreeFahrenheit" in problems[0].message
         delete_outbox(tmp_path)
-    site.client().twins.update(name, set={"units/heat": "degC"})
+    site.client().twins.update(name, set={"units/heat": "degC"}, readers=["member:insurer"])
     with connector(config, site):
         until_settled(config, 1)
     assert values(site, name, "heat") == [32, 5]

@@ -231,16 +231,10 @@ def after_an_outage_from_1000_to_1010(recorder, *values, **options):
     return recorder.gaps()
 
 
-def test_the_gap_of_a_quiet_variable_is_as_long_as_the_outage(recorder):
+def test_a_gap_begins_at_the_last_value_since_any_source_may_deliver_late(recorder):
     recorder.receive(1)
-    assert after_an_outage_from_1000_to_1010(recorder, 1008) == [(998, 1008, "HISTORY_SHORT")]
-
-
-def test_the_gap_of_a_source_that_delivers_late_begins_at_its_last_value(recorder):
-    recorder.receive(1)
-    recorder.watch_until(500)
-    recorder.receive(2)
-    assert after_an_outage_from_1000_to_1010(recorder, 1008) == [(2, 1008, "HISTORY_SHORT")]
+    assert after_an_outage_from_1000_to_1010(recorder, 1008) == [(1, 1008, "HISTORY_SHORT")]
+    assert recorder.variables[0].gaps[0].watched_us == at(1000)
 
 
 def test_a_start_of_the_server_before_the_outage_is_no_gap(recorder):
@@ -278,10 +272,10 @@ def test_without_source_times_an_unchanged_value_is_not_recorded_again():
 
 
 def test_a_change_is_not_lost_at_a_restart_if_the_source_time_is_stuck(recorder):
-    for number in (1.0, 2.0), (2.0,), (3.0,), (3.0,):
+    for number in (2.0,), (2.0, 3.0), (3.0,):
         recorder.receive(*(value(1, number=each) for each in number))
         recorder.restart()
-    assert recorder.values() == [1, 2, 3]
+    assert (recorder.values(), recorder.gaps()) == ([1, 2, 3], [(1, 1, "CLOCK")])
 
 
 def test_a_history_that_keeps_only_milliseconds_doubles_nothing():
@@ -299,6 +293,26 @@ def test_the_history_is_not_read_across_a_change_of_the_unit():
         recorder.variables[0].unit = unit
         recorder.receive(second, server=Server(*range(10)))
     assert (recorder.values(), recorder.gaps()) == ([1, 9], [(1, 9, "UNIT")])
+
+
+def test_a_value_that_the_server_gives_again_in_another_unit_is_not_doubled(recorder):
+    recorder.variables[0].unit = "bar"
+    recorder.receive(1)
+    recorder.restart()
+    recorder.variables[0].unit = "kilopascal"
+    recorder.receive(value(1, number=100.0))
+    assert (recorder.values(), recorder.gaps()) == ([1], [(1, 1, "UNIT")])
+
+
+def test_the_gap_of_a_new_unit_has_all_values_that_came_since_it_was_checked(recorder):
+    recorder.variables[0].unit = "bar"
+    recorder.receive(1, 2)
+    recorder.watch_until(1000)
+    recorder.receive(3, 4)
+    recorder.restart()
+    recorder.variables[0].unit, recorder.now_us = "kilopascal", at(1010)
+    recorder.receive(1008)
+    assert recorder.gaps() == [(2, 1008, "UNIT")]
 
 
 @pytest.mark.parametrize("seed", range(20))
