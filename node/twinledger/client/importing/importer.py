@@ -52,6 +52,7 @@ from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 _REPORT_SECONDS: Final = 0.1
 _WARNINGS_MAX: Final = 3
+_MORE: Final = Finding("MORE_FINDINGS", "Further warnings of this kind are left out.")
 _STANDARDS: Final[Mapping[str, type[Standard]]] = {"EPCIS": EpcisImport, "FHIR": FhirImport}
 
 
@@ -202,8 +203,9 @@ class Importer:
         by_code = defaultdict[str, list[Finding]](list)
 
         def keep(finding: Finding) -> None:
-            if len(kept := by_code[finding.code]) < _WARNINGS_MAX and finding not in kept:
-                kept.append(finding)
+            if finding not in (kept := by_code[finding.code]):
+                is_full = len(kept) >= _WARNINGS_MAX
+                kept[_WARNINGS_MAX:] = [_MORE if is_full else finding]
 
         try:
             with redirected(keep):
