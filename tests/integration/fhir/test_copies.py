@@ -1,15 +1,19 @@
 """No erasure, removal of a reader, retention or move leaves a copy in the stored resources."""
 
 import gzip
+import warnings
 
 import pytest
 
 from tests.support.cli.commands import invoke
-from tests.support.exchange.fhir import NINE, identifier, observation, patient, write_ndjson
+from tests.support.exchange.fhir import NINE, code, identifier, observation, patient, write_ndjson
 from tests.support.exchange.fhir_clinic import Clinic
 from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError, LedgerWarning, Permission, Role
+from twinledger.client.content import logged_events
 from twinledger.client.content.fhir import logs
+from twinledger.client.content.fhir.dossiers import Dossier
+from twinledger.client.content.fhir.register import Register
 from twinledger.client.correcting.corrector import SeriesCorrector
 from twinledger.client.importing.fhir import steps
 
@@ -84,15 +88,90 @@ def test_a_patient_is_erased_only_once_no_device_has_that_patient(site, clinic, 
     assert "for good" not in done.output, "it asks before it refuses"
     clinic.ledger.content.erase(twins["p2"].id, everything=True)
     clinic.load(device(2, {}))
-    with pytest.warns(LedgerWarning, match=f"earlier version of the Device {twins['d1'].id}"):
+    with pytest.warns(LedgerWarning, match=f"a version of the Device {twins['d1'].id}"):
         clinic.ledger.content.erase(twins["p1"].id, everything=True)
 
 
+def erasure_warnings(ledger, twin_id, name=""):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        ledger.content.erase(twin_id, name, everything=not name)
+    return [str(each.message) for each in caught]
+
+
+@pytest.mark.parametrize("order", [("p1", "p2"), *only_full([("p2", "p1")])])
+def test_the_erasure_of_a_merged_patient_names_the_other_record_while_it_is_there(clinic, order):
+    link = [{"other": {"reference": "Patient/p1"}, "type": "replaced-by"}]
+    clinic.load(patient(), patient("p2", link=link))
+    first, second = (clinic.twins()[each].id for each in order)
+    (text,) = erasure_warnings(clinic.ledger, first)
+    assert f"twin erase {second} --all" in text
+    assert erasure_warnings(clinic.ledger, second) == []
+
+
+@pytest.mark.parametrize(
+    ("of", "key", "name"),
+    [
+        ("Device/d1", "focus", ""),
+        pytest.param("Patient/p2", "focus", "results", marks=pytest.mark.full),
+        pytest.param("Patient/p2", "performer", "details", marks=pytest.mark.full),
+    ],
+)
+def test_an_erasure_names_the_twin_whose_observation_refers_to_the_patient(clinic, of, key, name):
+    clinic.load(observation("o2", of=of, **{key: [{"identifier": identifier("7")[0]}]}))
+    clinic.load(patient(identifier=identifier("7")), observation())
+    twins = clinic.twins()
+    (text,) = erasure_warnings(clinic.ledger, twins["p1"].id, name)
+    assert f"twin erase {twins[of.removeprefix('Patient/')].id} results" in text
+
+
+def test_a_device_that_this_identity_may_not_erase_stops_no_erasure(site, clinic):
+    site.admit("clinic/officer", Role.DEVICE)
+    clinic.load(patient(), device(1, {"reference": "Patient/p1"}))
+    twins, officer = clinic.twins(), "identity:clinic/officer"
+    clinic.ledger.access.grant(twins["p1"].id, officer, [Permission.READ, Permission.ADMINISTER])
+    for twin_id in (twins["d1"].id, "fhir-clinic-key"):
+        clinic.ledger.access.grant(twin_id, officer, [Permission.READ])
+    (text,) = erasure_warnings(site.client("clinic/officer"), twins["p1"].id)
+    assert f"twin erase {twins['d1'].id} details" in text
+    assert all(each.erased for each in clinic.ledger.twins.get(twins["p1"].id).contents)
+
+
+def test_a_twin_that_only_looks_imported_is_erased_like_any_other(clinic, tmp_path, monkeypatch):
+    monkeypatch.setattr(Dossier, "read", None)
+    twin_id, content = f"{clinic.prefix}patient-7", clinic.ledger.content
+    clinic.ledger.twins.create(twin_id)
+    (file := tmp_path / "own").write_text("of a converter of our own")
+    content.attach(twin_id, file, name="details/0001.ndjson.gz")
+    content.set(twin_id, {"details": 1, "pulse": 2})
+    assert erasure_warnings(clinic.ledger, twin_id, "reported/details") == []
+    assert erasure_warnings(clinic.ledger, twin_id) == []
+
+
 @pytest.mark.full
-def test_the_erasure_of_a_merged_patient_tells_of_the_other_record(clinic):
-    clinic.load(patient(link=[{"other": {"reference": "Patient/p0"}, "type": "replaces"}]))
-    with pytest.warns(LedgerWarning, match="another record of the same person"):
-        clinic.ledger.content.erase(clinic.twins()["p1"].id, everything=True)
+def test_an_erasure_goes_on_when_nothing_but_its_twin_can_be_read(clinic, monkeypatch):
+    async def fail(*_):
+        raise LedgerError(Code.NOT_CERTIFIED)
+
+    clinic.load(patient(), observation())
+    twin_id = clinic.twins()["p1"].id
+    monkeypatch.setattr(Register, "read", fail)
+    monkeypatch.setattr(logged_events, "warn_of_logged_events", fail)
+    assert ["NOT_CERTIFIED" in it for it in erasure_warnings(clinic.ledger, twin_id)] == [True] * 2
+    assert all(each.erased for each in clinic.ledger.twins.get(twin_id).contents)
+
+
+def test_a_legend_goes_with_the_last_result_of_its_test_and_returns_with_the_next(clinic):
+    def legends():
+        twin = clinic.twins()["p1"]
+        assert twin.latest.keys() <= twin.reported.keys()
+        return sorted(it["display"] for it in twin.reported.values() if "display" in it)
+
+    clinic.load(patient(), MISFILED, observation("o2", code=code("2339-0", "Glucose")))
+    clinic.load(MOVED)
+    assert legends() == ["Glucose"]
+    clinic.load(observation("o3"))
+    assert legends() == ["Glucose", "Heart rate"]
 
 
 @pytest.mark.parametrize("full_bytes", [logs.FULL_BYTES, *only_full([1])])

@@ -158,7 +158,7 @@ def erase(
         readers = sorted({one for each in periods for one in each.present_readers})
         parts[series_leaf_key(series)] = f"the private samples for {', '.join(readers)}"
     if selection.series.periods:
-        connection.run(lambda it: warn_of_copies(it.content, twin_id, None))
+        connection.run(lambda it: warn_of_copies(it.content, selection.twin))
     if parts and not (yes or dry_run):
         _confirm(twin_id, parts)
 

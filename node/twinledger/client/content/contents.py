@@ -13,6 +13,7 @@ from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.content.holders import Patience, held_paths
 from twinledger.client.content.opening import Opener, put_by
 from twinledger.client.content.private_paths import certified_twin, own_twin, private_paths_of
@@ -36,6 +37,7 @@ from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.durations import keep_days
+from twinledger.inputs.findings import findings
 from twinledger.ledger.content.reference import FILE, Reference, is_file
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
@@ -395,7 +397,7 @@ class Contents:
             self, twin_id, name, timeout_seconds, len(authors), to_erase=True
         )
         if selection.series.periods:
-            await warn_of_copies(self, twin_id, timeout_seconds)
+            await warn_of_copies(self, selection.twin)
         return await self._apply(selection.erasing(), timeout_seconds, authors, dry_run)
 
     async def _apply(
@@ -552,10 +554,11 @@ async def selected(
     With `to_erase` it raises if stored FHIR resources would keep a copy of that.
     """
     twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
-    session, reads, opener = contents._session, contents._reads, contents._opener  # noqa: SLF001
+    writer, reads, opener = contents._writer, contents._reads, contents._opener  # noqa: SLF001
     if to_erase:
-        await fhir_guards.check_erasure(session, reads, opener, twin, name, seconds)
-    return changing.Selection(twin, name, opener.holders.own, session.limits, max(1, authors))
+        await fhir_guards.check_erasure(writer, reads, opener, twin, name, seconds)
+    own, limits = opener.holders.own, writer.session.limits
+    return changing.Selection(twin, name, own, limits, max(1, authors))
 
 
 async def sharing(
@@ -594,14 +597,17 @@ async def unsharing(
         for status in await contents.status(twin_id, name, timeout_seconds=seconds):
             content_status.require_handed_over(status, own, removed)
     if selection.series.periods:
-        await warn_of_copies(contents, twin_id, seconds)
+        await warn_of_copies(contents, selection.twin)
     return transactions
 
 
-async def warn_of_copies(contents: Contents, twin_id: str, seconds: float | None) -> None:
-    """Warns if EPCIS events hold the values of a twin's private series too."""
-    twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
-    await logged_events.warn_of_logged_events(contents._reads, twin)  # noqa: SLF001
+async def warn_of_copies(contents: Contents, twin: Twin) -> None:
+    """Warns if EPCIS events hold the values of a twin's private series too. It stops nothing."""
+    try:
+        await logged_events.warn_of_logged_events(contents._reads, twin)  # noqa: SLF001
+    except LedgerError as error:
+        text = f"if readings came as EPCIS events, they stay in those. None was read: {error.code}."
+        warn(findings("STILL_STORED", [text], twin=twin.id))
 
 
 def _not_empty(name: str) -> str:

@@ -5,6 +5,7 @@ A fault raises ValueError, whose arguments are the cause and perhaps the detail 
 """
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any, Final, NamedTuple, Self
@@ -14,7 +15,8 @@ from twinledger.exchange.fhir.elements import ELEMENTS, objects, part, text
 from twinledger.exchange.fhir.json_text import json_text, parsed
 from twinledger.exchange.fhir.results import Result, results_of
 
-SUBJECTS: Final = ("Patient", "Device")
+PATIENT: Final = "Patient"
+SUBJECTS: Final = (PATIENT, "Device")
 OBSERVATION: Final = "Observation"
 KINDS: Final = (*SUBJECTS, OBSERVATION)
 RESOURCE_BYTES_MAX: Final = 4 << 20
@@ -59,6 +61,7 @@ class Resource:
         aliases: The other names that refer to a Patient or a Device.
         subject: Whom it is about; None if that is no Patient or Device.
         results: Those of an Observation and of its components.
+        mentions: The names by which it refers to people, other than an Observation's subject.
     """
 
     kind: str
@@ -68,6 +71,7 @@ class Resource:
     aliases: tuple[str, ...]
     subject: Subject | None
     results: tuple[Result, ...]
+    mentions: tuple[str, ...]
 
     @classmethod
     def of(cls, content: dict[str, Any], full_url: str = "") -> Self:
@@ -75,14 +79,15 @@ class Resource:
         kind, json = content["resourceType"], json_text(content)
         _check(content, json + full_url)
         name, base = _name(content, full_url), _base(full_url)
+        mentions = tuple(dict.fromkeys(_mentions(content, name)))
         if kind == OBSERVATION:
-            subject = _subject(content, "subject", base, name)
-            return cls(kind, json, full_url, name, (), subject, results_of(content, json))
+            subject = _subject(content, part(content, "subject"), base, name)
+            return cls(kind, json, full_url, name, (), subject, results_of(content, json), mentions)
         summary(content)
         aliases = [*identifier_names(content), *[full_url] * full_url.startswith("urn:")]
         aliases += [_UUID + content["id"]] if "id" in content else []  # as Synthea refers to it
-        patient = _subject(content, "patient", base, name)
-        return cls(kind, json, full_url, name, (*dict.fromkeys(aliases),), patient, ())
+        patient = _subject(content, part(content, "patient"), base, name)
+        return cls(kind, json, full_url, name, (*dict.fromkeys(aliases),), patient, (), mentions)
 
     @property
     def content(self) -> dict[str, Any]:
@@ -158,8 +163,18 @@ def identifier_names(content: dict[str, Any]) -> list[str]:
     return [f"{kind}?identifier={system}|{value}" for system, value in identifiers_of(content)]
 
 
-def _subject(content: dict[str, Any], key: str, base: str, own_name: str) -> Subject | None:
-    reference = part(content, key)
+def _mentions(content: dict[str, Any], own_name: str) -> Iterator[str]:
+    """Yields the names in each element of R4 that may refer to a Patient, but for `subject`."""
+    references = [*objects(content, "focus"), *objects(content, "performer")]
+    references += (part(each, "other") for each in objects(content, "link"))
+    for reference in filter(None, [*references, part(content, "patient")]):
+        if subject := _subject(content, reference, "", own_name):
+            yield from filter(None, (subject.name, *subject.aliases, *subject.identifiers))
+
+
+def _subject(
+    content: dict[str, Any], reference: dict[str, Any], base: str, own_name: str
+) -> Subject | None:
     literal = text(reference, "reference")
     if literal.startswith("#"):
         return _contained(content, literal[1:], own_name)

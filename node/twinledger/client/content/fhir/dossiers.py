@@ -10,6 +10,7 @@ from twinledger.client.content.holders import Holders
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.json_text import json_text, parsed
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, kind_of
+from twinledger.exchange.fhir.results import Measure
 from twinledger.ledger.errors import Code, LedgerError
 
 PREFIX: Final = "fhir-"
@@ -98,6 +99,10 @@ class Dossier:
         newest = (each[-1].resource for each in self.versions.values() if each)
         return filter(None, newest)
 
+    def resources(self) -> Iterator[Resource]:
+        """Yields every version of every resource."""
+        return filter(None, (it.resource for each in self.versions.values() for it in each))
+
     def add(self, version: Version) -> None:
         """Adds a version to its log. An Observation that moves on at once is never stored here."""
         versions, log = self.versions[version.name], self.logs[folder_of(kind_of(version.name))]
@@ -111,12 +116,21 @@ class Dossier:
         histories = (self.versions.get(each, []) for each in names)
         return [it for each in histories for it in each if it.resource and not each[-1].resource]
 
-    def destroy_leftovers(self, names: Collection[str]) -> None:
-        """Discards the files that have `leftovers`, and adds their other lines again."""
+    def destroy_leftovers(self, names: Collection[str]) -> set[Measure]:
+        """Discards the files that have `leftovers`, and adds their other lines again.
+
+        Returns the tests of which no version is left.
+        """
         leftovers, log = {*self.leftovers(names)}, self.logs[RESULTS]
         log.discard(paths := {each.path for each in leftovers})
-        versions = (it for each in self.versions.values() for it in each if it.path in paths)
-        log.added |= dict.fromkeys(it.line() for it in versions if it not in leftovers)
+        staying = [it for each in self.versions.values() for it in each if it not in leftovers]
+        log.added |= dict.fromkeys(it.line() for it in staying if it.path in paths)
+        return _measures(leftovers) - _measures(staying)
+
+
+def _measures(versions: Iterable[Version]) -> set[Measure]:
+    results = (it for each in versions if each.resource for it in each.resource.results)
+    return {each.measure for each in results if each.measure}
 
 
 def folder_of(kind: str) -> str:

@@ -1,41 +1,57 @@
 """Stops an erasure, a removal of readers or a retention that would miss stored FHIR resources."""
 
-from collections.abc import Iterator
-from contextlib import aclosing
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from twinledger.client.connection.session import Session
+from twinledger.client import operations
 from twinledger.client.connection.warning import warn
 from twinledger.client.content.fhir.dossiers import DETAILS, FOLDERS, PREFIX, RESULTS, Dossier
 from twinledger.client.content.fhir.logs import parts_of
+from twinledger.client.content.fhir.register import MENTION, Register
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.selecting import records_named
 from twinledger.client.content.series import series_named
-from twinledger.client.reading import twin_requests
-from twinledger.client.reading.twin_lists import for_each
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
+from twinledger.exchange.fhir.resources import OBSERVATION, PATIENT
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of
 
+_TWIN_ID: Final = re.compile(rf"{PREFIX}([^:]+)(?::([a-z0-9]+))?-(patient|device)-[0-9a-f]{{20}}")
+_SEARCHED: Final = {"": FOLDERS, DETAILS: FOLDERS, RESULTS: (RESULTS,)}
+"""By the name that is erased of a patient, the folders of other twins that may have more of it."""
+_LINKED: Final = "a link, as after a merge, says that {} is of the same person. Erase it too: {}."
+_OBSERVED: Final = (
+    "Observations of {} name this patient as their focus or performer, and stay. They go only with"
+    " all results of their twin: {}."
+)
+_USED: Final = (
+    "a version of the Device {} may name this patient, and stays. Whoever may erase it can destroy"
+    " all its versions: {}."
+)
 _LISTED_MAX: Final = 8
 
 
 async def check_erasure(
-    session: Session, reads: Reads, opener: Opener, twin: Twin, name: str, seconds: float | None
+    writer: Writer, reads: Reads, opener: Opener, twin: Twin, name: str, seconds: float | None
 ) -> None:
     """Raises BAD_REQUEST if files or Devices would keep what is to be erased."""
     for folder, copy in _copies(twin, name):
         detail = f"{copy.path} has the same data as {name}, and would stay"
         step = f"Erase all {folder}: {_erasure(twin.id, folder)}."
         raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
-    source, is_patient, _ = twin.id.rpartition("-patient-")
-    if source.startswith(PREFIX) and is_patient and name in ("", DETAILS):
-        search = _DeviceSearch(session, reads, opener, seconds)
-        await search.run(twin, f"{source}-device-")
+    parts = _TWIN_ID.fullmatch(twin.id)
+    is_reached = name in _SEARCHED and any(_reaches(twin, name, each) for each in FOLDERS)
+    if parts and parts[3] == "patient" and is_reached:
+        search = _MentionSearch(writer, reads, opener, seconds)
+        folders = _SEARCHED[name] if parts_of(twin, DETAILS) else FOLDERS
+        await search.run(twin, Register(parts[1], parts[2] or ""), folders)
         search.conclude(twin.id)
 
 
@@ -70,7 +86,7 @@ def _reaches(twin: Twin, name: str, folder: str) -> bool:
         series = {each.name for each in series_named(twin, top)}
         return series | {each.path for each in records_named(twin, top) if not each.erased}
 
-    is_imported = twin.id.startswith(PREFIX) and bool(parts_of(twin, folder))
+    is_imported = bool(_TWIN_ID.fullmatch(twin.id) and parts_of(twin, folder))
     return is_imported and not paths(name).isdisjoint(paths(folder))
 
 
@@ -82,75 +98,93 @@ def _copies(twin: Twin, name: str) -> Iterator[tuple[str, Content]]:
         yield from ((folder, it) for it in copies if not (it.erased or it.path in reached))
 
 
-class _DeviceSearch:
-    """Finds the Devices that name a patient. The ledger shows no such link, so it reads them."""
+class _MentionSearch:
+    """Finds the other twins that name a patient. The ledger shows no such link; the index does."""
 
-    def __init__(
-        self, session: Session, reads: Reads, opener: Opener, seconds: float | None
-    ) -> None:
-        self._session, self._reads, self._opener, self._seconds = session, reads, opener, seconds
-        self._present: list[str] = []
-        self._earlier: list[str] = []
+    def __init__(self, writer: Writer, reads: Reads, opener: Opener, seconds: float | None) -> None:
+        self._writer, self._reads, self._opener, self._seconds = writer, reads, opener, seconds
+        self._devices: set[str] = set()
+        self._mentions = defaultdict[tuple[str, str], set[str]](set)
         self._unread: list[str] = []
-        self._is_linked = False
 
-    async def run(self, patient: Twin, prefix: str) -> None:
-        """Searches the twins with a prefix. No failure to read may hold up an erasure."""
-        request = twin_requests.listing(prefix, "", "", only_active=False, after="")
+    async def run(self, patient: Twin, register: Register, folders: Sequence[str]) -> None:
+        """Searches some folders of the other twins. No failure to read may stop an erasure."""
+        session, reads = self._writer.session, self._reads
         try:
-            async with aclosing(self._reads.summaries(request)) as summaries:
-                device_ids = [each.id async for each in summaries]
-            own = Dossier(patient.id, patient, FOLDERS if device_ids else [DETAILS])
-            await own.read(self._session, self._opener.holders, self._seconds)
-            self._is_linked = any("link" in each.content for each in own.present())
-            self._unread += [patient.id] * bool(device_ids and own.unreadable)
-            names = _names_of(own)
-            await for_each(device_ids, lambda it: self._check(it, patient.id, names))
+            own = await self._dossier(patient, FOLDERS)
+            if not (names := _names_of(own)):
+                return
+            await register.read(session, reads, self._opener, self._seconds)
+            if register.is_new or patient.id not in _twins_named(register, names):
+                self._unread.append(f"the key that made {patient.id}")
+                return
+            links = {it for each in own.resources() if each.kind == PATIENT for it in each.mentions}
+            linked = _twins_named(register, links) if DETAILS in folders else set()
+            others = {it for each in names for it in register.twins_with(MENTION + each)}
+            for twin_id in sorted((linked | others) - {patient.id}):
+                with suppress_codes(Code.TWIN_NOT_FOUND):
+                    twin = await reads.complete_twin(twin_id, self._seconds)
+                    if twin_id in linked and not all(each.erased for each in twin.contents):
+                        self._mentions[_LINKED, ""].add(twin_id)
+                    else:
+                        await self._check(twin, folders, patient.id, names)
         except LedgerError as error:
-            self._unread.append(f"{prefix}... ({error.code.name})")
+            self._unread.append(error.summary)
 
-    async def _check(self, device_id: str, patient_id: str, names: set[str]) -> None:
-        twin = await self._reads.complete_twin(device_id, self._seconds)
-        dossier = Dossier(device_id, twin, [DETAILS])
-        await dossier.read(self._session, self._opener.holders, self._seconds)
-        self._unread += [device_id] * bool(dossier.unreadable or twin.partial)
-        resources = (it.resource for each in dossier.versions.values() for it in each)
-        subjects = (each and each.subject for each in resources)
-        matches = [bool(it and names & {it.name, *it.aliases}) for it in subjects]
-        if any(matches):
-            is_present = matches[-1] and await self._patient_of(twin) in (patient_id, None)
-            (self._present if is_present else self._earlier).append(device_id)
+    async def _dossier(self, twin: Twin, folders: Sequence[str]) -> Dossier:
+        dossier = Dossier(twin.id, twin, folders)
+        await dossier.read(self._writer.session, self._opener.holders, self._seconds)
+        self._unread += [twin.id] * bool(dossier.unreadable or twin.partial)
+        return dossier
 
-    async def _patient_of(self, device: Twin) -> object:
-        """Returns the twin that the import took for its patient: two bundles may share a urn."""
-        for each in (it for it in records_named(device, f"reported/{DETAILS}") if not it.erased):
-            opened = await self._opener.open_one(each.reference, frozenset(), self._seconds)
-            return opened.value.get("patient") if isinstance(opened.value, dict) else None
-        return None
+    async def _check(
+        self, twin: Twin, folders: Sequence[str], patient_id: str, names: set[str]
+    ) -> None:
+        dossier = await self._dossier(twin, folders)
+        for each in (it for it in dossier.resources() if not names.isdisjoint(it.mentions)):
+            if each.kind == PATIENT:
+                self._mentions[_LINKED, ""].add(twin.id)
+            elif each.kind == OBSERVATION:
+                self._mentions[_OBSERVED, RESULTS].add(twin.id)
+            elif each in dossier.present() and await self._must_go_first(twin, patient_id):
+                self._devices.add(twin.id)
+            else:
+                self._mentions[_USED, DETAILS].add(twin.id)
+
+    async def _must_go_first(self, device: Twin, patient_id: str) -> bool:
+        """Returns whether a Device surely has this patient, and this identity can erase it.
+
+        Two bundles may share a urn, so the twin that the import took for its patient decides.
+        """
+        contents = [each for each in records_named(device, DETAILS) if not each.erased]
+        for each in (it for it in contents if it.path == f"reported/{DETAILS}"):
+            value = (await self._opener.open_one(each.reference, frozenset(), self._seconds)).value
+            if isinstance(value, dict) and value.get("patient", patient_id) != patient_id:
+                return False
+        erasures = [operations.erase_content(device.id, each.path) for each in contents]
+        try:
+            await self._writer.sender.simulate(erasures, self._seconds)
+        except LedgerError:
+            return False
+        return True
 
     def conclude(self, patient_id: str) -> None:
-        """Raises for a Device that has this patient now, and warns of the others."""
-        if self._present:
-            detail = f"the Device {_listed(self._present)} names this patient, and would stay"
+        """Raises for a Device that must go first, and warns of all else."""
+        if self._devices:
+            detail = f"the Device {_listed(self._devices)} names this patient, and would stay"
             step = (
-                f"First erase it with {_erasure(min(self._present), DETAILS)}, or import a"
+                f"First erase it with {_erasure(min(self._devices), DETAILS)}, or import a"
                 " newer version of it without this patient."
             )
             raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
         texts = [
-            f"an earlier version of the Device {each} may name this patient. To destroy all its"
-            f" versions: {_erasure(each, DETAILS)}."
-            for each in sorted(self._earlier)
+            text.format(_listed(twin_ids), _erasure(min(twin_ids), folder or "--all"))
+            for (text, folder), twin_ids in self._mentions.items()
         ]
-        if self._is_linked:
-            texts.append(
-                "this Patient has a link to another record of the same person, as after a merge."
-                " If that was imported, it has a twin of its own: erase that too."
-            )
         if self._unread:
             texts.append(
-                f"Devices may name this patient, since {_listed(self._unread)} could not be read."
-                " Have a reader look for this twin's id in their details."
+                f"other twins may name this patient, since this could not be read: "
+                f"{_listed(self._unread)}. Have a reader search an export for the patient's id."
             )
         warn(findings("STILL_STORED", texts, twin=patient_id))
 
@@ -158,18 +192,24 @@ class _DeviceSearch:
 def _names_of(patient: Dossier) -> set[str]:
     """Returns the names of a patient, also if only its Observations have come."""
     names = set[str]()
-    for it in (version.resource for each in patient.versions.values() for version in each):
-        if it and it.subject:
-            names |= {it.subject.name, *it.subject.aliases}
-        elif it:
-            names |= {it.name, *it.aliases}
+    for each in patient.resources():
+        if each.subject:
+            names |= {each.subject.name, *each.subject.aliases}
+        elif each.kind == PATIENT:
+            names |= {each.name, *each.aliases}
     return names - {""}
+
+
+def _twins_named(register: Register, names: set[str]) -> set[str]:
+    """Returns the twins that some names of Patients lead to. They need not exist."""
+    twin_ids = {register.twin_of(each) for each in names if each.startswith(PATIENT)}
+    return twin_ids | {it for each in names for it in register.twins_with(each)}
 
 
 def _erasure(twin_id: str, name: str) -> str:
     return Step.ERASE_CONTENT.inline(twin=twin_id, content_name=name)
 
 
-def _listed(twin_ids: list[str]) -> str:
+def _listed(twin_ids: Collection[str]) -> str:
     more = len(twin_ids) - _LISTED_MAX
     return ", ".join(sorted(twin_ids)[:_LISTED_MAX]) + (f" and {more:,} more" if more > 0 else "")

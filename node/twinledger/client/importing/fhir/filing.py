@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from twinledger.client.content.fhir.dossiers import RESULTS, Dossier, Version, folder_of
 from twinledger.client.content.fhir.logs import parts_of
+from twinledger.client.content.fhir.register import MENTION, Register
 from twinledger.client.importing.comparison import Comparison
-from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.plan import OnConflict
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, Subject
@@ -282,7 +282,6 @@ def _has_left(dossier: Dossier, name: str) -> bool:
 
 
 def _indexed(name: str, resource: Resource) -> Iterable[str]:
-    """Returns the names by which a later import must find a resource's twin."""
-    if resource.kind == OBSERVATION:
-        return [] if "#" in name else [name]
-    return resource.aliases
+    """Returns the names by which a later import or erasure must find a resource's twin."""
+    own = [name] if resource.kind == OBSERVATION and "#" not in name else []
+    return [*own, *resource.aliases, *(MENTION + each for each in resource.mentions)]

@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from twinledger.client.connection.warning import redirected
 from twinledger.client.content.fhir.dossiers import Dossier
+from twinledger.client.content.fhir.register import Register
 from twinledger.client.importing.comparison import Comparison
-from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.private import PrivatePlan, unseen_periods

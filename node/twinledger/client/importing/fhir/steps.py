@@ -17,12 +17,12 @@ from twinledger.client.content.fhir.dossiers import (
     Version,
 )
 from twinledger.client.content.fhir.guards import retention_error
+from twinledger.client.content.fhir.register import Register
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.fhir.filing import Filing, Located, locate
-from twinledger.client.importing.fhir.register import Register
 from twinledger.client.importing.fhir.series import Series, SeriesComparison, touched_series
 from twinledger.client.importing.fhir.updates import (
     Update,
@@ -77,7 +77,7 @@ class FhirImport(Standard):
         await _require_no_retention(client, member)
         self._register = Register(member, self.choices.source, self._new_key)
         opener = Opener(client.session, client.reads)
-        await self._register.read(client, opener, self.timeout_seconds)
+        await self._register.read(client.session, client.reads, opener, self.timeout_seconds)
         self._located = locate([each.content for each in self.entries], self._register)
 
     async def compare(self, client: Client, comparison: Comparison) -> None:
@@ -151,7 +151,8 @@ class FhirImport(Standard):
 
     def _values(self, dossier: Dossier, series: list[Series], patient: str) -> dict[str, Any]:
         """Returns the private values to set: the missing legends, and whose twin it is."""
-        stored = {each.path for each in dossier.twin.contents} if dossier.twin else set()
+        contents = dossier.twin.contents if dossier.twin else ()
+        stored = {each.path for each in contents if not each.erased}
         values: dict[str, Any] = {
             it.name: it.legend for it in series if it.stated and f"reported/{it.name}" not in stored
         }
@@ -205,7 +206,7 @@ class FhirImport(Standard):
     async def send_last(self, client: Client, delivery: Delivery) -> None:
         """Destroys the versions of the Observations that have moved."""
         for twin_id, names in self._leftovers.items():
-            terms = self.choices.copies, self.timeout_seconds
+            terms = self._register, self.choices.copies, self.timeout_seconds
             if receipt := await destroy_leftovers(client, twin_id, names, *terms):
                 delivery.note_recorded("files", 1, [receipt])
 

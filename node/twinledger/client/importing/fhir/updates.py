@@ -4,17 +4,17 @@ So of two imports at once, one stops before it overwrites the other's key or res
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.content.fhir.dossiers import KEY_LABEL, RESULTS, Dossier
 from twinledger.client.content.fhir.logs import Log
+from twinledger.client.content.fhir.register import KEY, Register
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Source, Stager, Terms, value_sources
 from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.fhir.register import KEY, Register
 from twinledger.client.importing.standard import Client
 from twinledger.client.operations import Operation
 from twinledger.client.reading.twin_lists import for_each
@@ -24,6 +24,7 @@ from twinledger.client.sending.packing import Cost, Room
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import member_of
 
 _LEFT_OUT: Final = "READER_LEFT_OUT"
@@ -83,23 +84,35 @@ async def send_updates(
 
 
 async def destroy_leftovers(
-    client: Client, twin_id: str, names: Collection[str], copies: int, seconds: float | None
+    client: Client,
+    twin_id: str,
+    names: Collection[str],
+    register: Register,
+    copies: int,
+    seconds: float | None,
 ) -> TransactionReceipt | None:
-    """Destroys a twin's versions of Observations that have moved to another twin.
+    """Destroys a twin's versions of Observations that have moved, and legends that only they had.
 
-    It comes after the corrections, which need those versions to find their samples.
+    It comes after the corrections, which need those versions to find their samples. The files go
+    last, since they tell a repeated import what is left to do.
     """
     await client.session.linearize(seconds)
     twin, opener = await client.reads.complete_twin(twin_id, seconds), _opener(client)
     dossier = Dossier(twin_id, twin, [RESULTS])
     await dossier.read(client.session, opener.holders, seconds)
-    dossier.destroy_leftovers(names)
+    unused = {register.series_of(twin_id, each) for each in dossier.destroy_leftovers(names)}
     if not (log := dossier.logs[RESULTS]).discarded:
         return None
+    legends = (it for it in twin.contents if it.path.removeprefix("reported/") in unused)
+    erasures = [operations.erase_content(twin_id, it.path) for it in legends if not it.erased]
+    version = twin.version
+    for transaction in _packed(erasures, client.session.limits):
+        await _commit(client, twin_id, version, transaction, seconds)
+        version += len(transaction)
     terms = Terms(log.readers, copies, None, None, seconds)
     changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], terms)
     changes += (operations.erase_content(twin_id, each) for each in log.discarded)
-    return await _commit(client, twin_id, twin.version, changes, seconds)
+    return await _commit(client, twin_id, version, changes, seconds)
 
 
 async def _send_update(
@@ -118,13 +131,17 @@ async def _send_update(
     for readers, own in sources.items():
         puts += await stager.stage(twin_id, own, Terms(readers, update.copies, None, None, seconds))
     version = update.twin.version if update.twin else 1
-    items = ((str(number), Cost.of(it, limits), it) for number, it in enumerate(puts))
-    for transaction in Room.of(limits, per_block=2).pack(items):
+    for transaction in _packed(puts, limits):
         receipt = await _commit(client, twin_id, version, transaction, seconds)
         version += len(transaction)
         files = sum(is_file(each.put_content.path) for each in transaction)
         delivery.note_recorded("files", files, [receipt])
         delivery.note_recorded("private_values", len(transaction) - files, ())
+
+
+def _packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation]]:
+    items = ((str(number), Cost.of(it, limits), it) for number, it in enumerate(changes))
+    return Room.of(limits, per_block=2).pack(items)
 
 
 async def _commit(

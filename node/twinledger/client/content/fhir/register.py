@@ -12,10 +12,11 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
+from twinledger.client.connection.session import Session
 from twinledger.client.content.fhir.dossiers import PREFIX
 from twinledger.client.content.fhir.logs import Log, damaged
 from twinledger.client.content.opening import Opener
-from twinledger.client.importing.standard import Client
+from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.resources import kind_of
 from twinledger.exchange.fhir.results import Measure
@@ -24,14 +25,16 @@ from twinledger.twins.content.records import Content
 
 KEY: Final = "key"
 _HEX: Final = re.compile(r"[0-9a-f]{64}")
+MENTION: Final = "mention "
+"""Before a name in the index: the twin only refers to it. An erasure asks for these."""
 _NAMES_PER_LINE: Final = 10_000
 
 
 class Register:
-    """The key and the index, as one import finds them.
+    """The key and the index, as one import or erasure finds them.
 
     Attributes:
-        member: The importing member.
+        member: The member that imports.
         twin_id: The twin that has them.
         twin: That twin, if it exists.
         key: The key, in hex.
@@ -40,7 +43,7 @@ class Register:
         log: The index: for each twin, the pseudonyms of the names that lead to it.
     """
 
-    def __init__(self, member: str, source: str, new_key: str) -> None:
+    def __init__(self, member: str, source: str, new_key: str = "") -> None:
         self.member, self._source = member, source
         self.twin_id = f"{PREFIX}{member}-key"
         self.twin: Twin | None = None
@@ -50,15 +53,17 @@ class Register:
         self._twins: dict[str, tuple[str, ...]] = {}
         self._added = defaultdict[str, list[str]](list)
 
-    async def read(self, client: Client, opener: Opener, seconds: float | None) -> None:
+    async def read(
+        self, session: Session, reads: Reads, opener: Opener, seconds: float | None
+    ) -> None:
         """Reads both, or raises if the key is there but cannot be used."""
         with suppress_codes(Code.TWIN_NOT_FOUND):
-            self.twin = await client.reads.complete_twin(self.twin_id, seconds)
+            self.twin = await reads.complete_twin(self.twin_id, seconds)
         if self.twin is None or (content := self._key_record(self.twin)) is None:
             return
         try:
             key = (await opener.open_one(content.reference, frozenset(), seconds)).value
-            lines = await self.log.read(client.session, opener.holders, self.twin, seconds)
+            lines = await self.log.read(session, opener.holders, self.twin, seconds)
         except LedgerError as error:
             raise self._unreadable() if error.code is Code.NOT_A_READER else error from None
         if not (isinstance(key, str) and _HEX.fullmatch(key)):
