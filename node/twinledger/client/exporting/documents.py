@@ -1,4 +1,4 @@
-"""What the exports of EPCIS and FHIR are given. They choose for themselves what they read."""
+"""The arguments of the exports of EPCIS and FHIR, which choose for themselves what they read."""
 
 from typing import NamedTuple
 

@@ -14,4 +14,5 @@ exported twins. ``naming`` fits the files' names, and ``accounts`` counts what b
 ``answers`` finds the options that get a stopped plan going. ``recorded_hours`` reads the ledger's
 samples, and ``second_names`` finds those that it has in another series. ``designs/`` revises
 building models, as ``design_revisions`` reports. ``epcis/`` and ``fhir/`` are each a ``standard``.
+``creations`` builds twins, and ``simulations`` tries a plan on a node.
 """

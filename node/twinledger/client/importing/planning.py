@@ -9,18 +9,12 @@ from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from twinledger.client import operations
-from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
-from twinledger.client.correcting.recounting import RECOUNT_NEEDED
-from twinledger.client.delivery.loads import Batch
 from twinledger.client.importing.answers import answers_for
 from twinledger.client.importing.comparison import Comparison, Write, label_advice
-from twinledger.client.importing.delivery import operations_of, refused_position, transactions_of
 from twinledger.client.importing.designs.attachment import Attachment, plan_attachment
 from twinledger.client.importing.designs.revision import Revisions
-from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.first_samples import first_samples
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins
 from twinledger.client.importing.plan import (
@@ -33,20 +27,17 @@ from twinledger.client.importing.plan import (
 from twinledger.client.importing.recorded_hours import RecordedHours
 from twinledger.client.importing.refused_file import write_refusals
 from twinledger.client.importing.relationship_comparison import RelationshipComparison
-from twinledger.client.importing.route_steps import trials
 from twinledger.client.importing.routing import Router
 from twinledger.client.importing.sample_comparison import SampleComparison
-from twinledger.client.importing.sample_writes import SamplePacker, position_of
 from twinledger.client.importing.second_names import find_second_names
+from twinledger.client.importing.simulations import Simulations
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client, Standard
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
 from twinledger.client.models import packed, parse_documents
-from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.labels import label_warning
-from twinledger.client.plans.times import early_warning, stated_times
 from twinledger.client.plans.writer import Writer
-from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
@@ -74,20 +65,12 @@ else:
 
 _Item = TypeVar("_Item")
 
-_TRIED_MAX: Final = 50
-"""So many operations of each kind are simulated."""
-_UNLESS_OLD: Final = "Unless the data is that old, a clock was not set or a unit of time is wrong."
-_DOUBTS_MAX: Final = 8
-_EXAMINED_MAX: Final = 2_000
+_NAMED_MODELS_MAX: Final = 50
 _TURN: Final = 100
 """After so many twins the event loop gets a turn: for Ctrl-C, or for a mirror's other requests."""
 _LABELS_MAX: Final = 1_000
 _SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
 _UNTYPED: Final = " (a free label cannot be added later; for a type such as Pump, add --model)"
-_RULE_ON_ROUTE: Final = (
-    "a rule rejects a migrated twin, which has no properties until it has its present model;"
-    " disable the rule (docs/rules.md), import, and accept it again"
-)
 _PROPERTIES: Final = "readers are for samples; every member would see the properties in the files"
 _PUBLISH: Final = "Leave them out, or add --public: the samples stay private. Nothing was recorded."
 _OTHER_MODEL: Final = "the model is registered with other content, and models never change"
@@ -170,6 +153,7 @@ class Planner:
         self._staging = request.staging
         self._seconds = timeout_seconds
         self._client = Client(session, writer, reads)
+        self._simulations = Simulations(session, writer, timeout_seconds)
         self._files: list[Attachment] = []
 
     async def plan(self, mark: str, progress: ProgressCallback | None) -> ImportPlan:
@@ -185,9 +169,7 @@ class Planner:
             models, comparison = await self._compare(progress)
             if standard:
                 await standard.compare(client, comparison)
-            await self._try_out(comparison)
-            await self._try_routes(comparison, [it for each in models for it in each])
-            await self._try_corrections(comparison)
+            await self._simulations.run(comparison, [it for each in models for it in each])
         request, staging = self._request, self._staging
         accounts = comparison.accounts
         accounts.add(Item.READINGS, Fate.NEW, comparison.new["samples"])
@@ -257,7 +239,9 @@ class Planner:
             {*labels, *model_ids.values(), *comparison.models.values()}, self._seconds
         )
         router = Router(
-            comparison, self._is_denied, requires_models=bool(agreed.rules.require_models)
+            comparison,
+            self._simulations.is_denied,
+            requires_models=bool(agreed.rules.require_models),
         )
         if router.has_work:
             registered = await model_parents(PlainReads(self._session))
@@ -388,114 +372,18 @@ class Planner:
             elif not is_label(label):
                 with suppress_codes(Code.BAD_TWIN_ID):  # the twin is then refused for its model
                     model_ids[label] = self._staging.naming.twin_id(label)
-        for label, model_id in islice(model_ids.items(), _TRIED_MAX):
+        for label, model_id in islice(model_ids.items(), _NAMED_MODELS_MAX):
             note = f"the model {label} is written as {model_id}"
             if model_id in known:
                 note = advising(f"{note}; {label_advice(label)}", "label", weight=Weight.NOTE)
             comparison.notes.append(note)
         return model_ids
 
-    async def _is_denied(self, transaction: Sequence[operations.Operation]) -> bool:
-        rejection = await self._rejection(transaction)
-        return rejection is not None and rejection.code is Code.ACCESS_DENIED
-
-    async def _rejection(self, transaction: Sequence[operations.Operation]) -> Rejected | None:
-        async with best_effort(self._session, self._seconds):  # not every writer may simulate
-            try:
-                await self._writer.simulate_as_is(transaction, self._seconds)
-            except Rejected as rejection:
-                return rejection
-        return None
-
-    async def _try_out(self, comparison: Comparison) -> None:
-        """Simulates the first writes of each kind, for what only a node knows: rights and rules."""
-        limits, is_new = comparison.limits, comparison.models.keys() - comparison.existing.keys()
-        is_new.update(it.twins[0] for _, writes in comparison.stages for it in writes)
-        packer = SamplePacker(self._staging, limits)
-        firsts: dict[object, list[Batch]] = {}
-        for stretch in islice(packer.stretches(), _EXAMINED_MAX):
-            firsts.setdefault(stretch[0].twin_id, stretch)
-            size = sum(each.cost.size for each in stretch)
-            if len(firsts) == _TRIED_MAX or size > limits.max_transaction_bytes // 100:
-                break
-        creations = () if comparison.new["models"] else comparison.creations
-        changes = (each for each in comparison.changes if is_new.isdisjoint(each.twins))
-        phases: list[Iterator[Sequence[Write | Batch]]] = [
-            transactions_of(islice(comparison.firsts, _TRIED_MAX), limits),
-            transactions_of(islice(creations, _TRIED_MAX), limits),
-            transactions_of(islice(changes, _TRIED_MAX), limits),
-            packer.packed(each for each in firsts.values() if each[0].twin_id not in is_new),
-        ]
-        for phase in phases:
-            writes = next(phase, ())
-            rejection = await self._rejection(operations_of(writes)) if writes else None
-            if rejection and rejection.code is not Code.RULE_TOO_COSTLY:  # that is sent in parts
-                _refuse(comparison, writes, rejection)
-        samples = [each for stretch in firsts.values() for each in stretch]
-        for writes in (comparison.creations, comparison.changes):
-            built = [each for each in writes if not callable(each.operation)]
-            comparison.warnings += await self._doubts(built)
-        comparison.warnings += await self._doubts(samples)
-
-    async def _doubts(self, writes: Sequence[Write | Batch]) -> list[Finding]:
-        """Returns the first few warnings about times and positions, wherever they stand."""
-        doubted, early = dict[Finding, None](), list[Finding]()
-        for start in range(0, len(writes), _TURN):
-            part = operations_of(writes[start : start + _TURN])
-            if len(doubted) < _DOUBTS_MAX:
-                doubted |= dict.fromkeys(doubts(part, self._session.time.now_us))
-            if not early:
-                times = stated_times(part).items()
-                early = [*filter(None, (early_warning(*it, _UNLESS_OLD) for it in times))]
-            await asyncio.sleep(0)
-        return [*islice(doubted, _DOUBTS_MAX), *early[:1]]
-
-    async def _try_routes(self, comparison: Comparison, models: Sequence[Write]) -> None:
-        """Simulates every step of the routes, and the first samples of each stage."""
-        for trial in trials(comparison):
-            rejection = await self._rejection(operations_of(trial))
-            if rejection and rejection.code is Code.MODEL_NOT_FOUND:
-                rejection = await self._rejection(operations_of([*models, *trial]))
-            if rejection and rejection.code in (Code.RULE_VIOLATED, Code.ACCESS_DENIED):
-                is_rule = rejection.code is Code.RULE_VIOLATED
-                cause = _RULE_ON_ROUTE if is_rule else cause_of(rejection)
-                comparison.refuse(Position(position_of(trial[0]).file), cause, rejection.detail)
-                return
-
-    async def _try_corrections(self, comparison: Comparison) -> None:
-        """Simulates corrections without their recounts, which are checked after all else."""
-        planned = comparison.corrections
-        for series, (position, change) in islice(planned.firsts().items(), _TRIED_MAX):
-            if series in self._staging.private:
-                continue
-            correction = operations.correct_samples(*series, [change], planned.reason)
-            try:
-                await self._writer.simulate_as_is([correction], self._seconds)
-            except Rejected as rejection:
-                if rejection.code not in RECOUNT_NEEDED:
-                    count = planned.drop(series)
-                    comparison.accounts.add(Item.READINGS, Fate.REFUSED, count)
-                    comparison.refuse(position, cause_of(rejection), rejection.detail, count=count)
-            except LedgerError as error:
-                if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
-                    raise
-
 
 def _has_properties(comparison: Comparison) -> bool:
     """Returns whether the files have values other than samples."""
     entries = (it for each in comparison.staging.twins.values() for it in each)
     return bool(comparison.staging.described) or any(it.reported or it.desired for it in entries)
-
-
-def _refuse(comparison: Comparison, writes: Sequence[Write | Batch], rejection: Rejected) -> None:
-    """Notes the write for which a simulation was rejected."""
-    position, detail = refused_position(writes, rejection), rejection.detail
-    if position is None:
-        is_known = not isinstance(writes[0], Batch)
-        index = (rejection.receipt.failed_operation or 0) if is_known else 0
-        position = position_of(writes[min(index, len(writes) - 1)])
-        detail += "" if is_known else " (a sample from this line on)"
-    comparison.refuse(position, cause_of(rejection), detail)
 
 
 def _model_writes(models: Sequence[Model], comparison: Comparison) -> Iterator[list[Write]]:

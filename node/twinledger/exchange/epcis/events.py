@@ -77,12 +77,12 @@ class Event:
 
     @property
     def key(self) -> tuple[int, str]:
-        """What an error declaration shares with its event."""
+        """The key that an error declaration shares with its event."""
         return self.time_us, self.body.get("eventID") or self.digest
 
     @property
     def identity(self) -> tuple[str, bool]:
-        """What all copies of it share."""
+        """The key that all its copies share."""
         return self.digest, self.is_declaration
 
     @property
