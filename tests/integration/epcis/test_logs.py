@@ -144,7 +144,7 @@ def test_an_erasure_names_only_the_logs_that_may_have_readings_of_its_twin(tmp_p
             maker.content.erase("pump", "flow")
         path = document(tmp_path, measuring(6, "urn:twinledger:twin:pump", {5: 5.0}))
         maker.imports.load(path, **private)
-        with pytest.warns(LedgerWarning, match=r"events: `[^`]* private-\w+-any`\."):
+        with pytest.warns(LedgerWarning, match=r"events: `[^`]* private-\w+-any [^`]*`\."):
             maker.content.erase("pump", "temperature")
 
 

@@ -125,6 +125,24 @@ def test_an_erasure_names_the_twin_whose_observation_refers_to_the_patient(clini
     assert f"twin erase {twins[of.removeprefix('Patient/')].id} results" in text
 
 
+def test_an_erasure_names_the_twin_whose_extension_refers_to_the_patient(clinic):
+    inner = {"url": "mother", "valueReference": {"reference": "Patient/p1"}}
+    odd = {"url": "urn:example:odd", "valueReference": 5}
+    extensions = [{"url": "urn:example:family", "extension": [inner]}, odd]
+    clinic.load(patient(), observation("o2", of="Patient/p2", extension=extensions))
+    twins = clinic.twins()
+    (text,) = erasure_warnings(clinic.ledger, twins["p1"].id)
+    assert f"twin erase {twins['p2'].id} results" in text
+
+
+def test_a_patient_who_names_another_in_an_extension_is_not_taken_for_the_same_person(clinic):
+    mother = {"url": "urn:example:mother", "valueReference": {"reference": "Patient/p1"}}
+    clinic.load(patient(), patient() | {"id": "p2", "extension": [mother]})
+    twins = clinic.twins()
+    (text,) = erasure_warnings(clinic.ledger, twins["p1"].id)
+    assert f"an extension or a note of {twins['p2'].id}" in text
+
+
 def test_a_device_that_this_identity_may_not_erase_stops_no_erasure(site, clinic):
     site.admit("clinic/officer", Role.DEVICE)
     clinic.load(patient(), device(1, {"reference": "Patient/p1"}))

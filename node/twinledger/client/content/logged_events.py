@@ -9,6 +9,7 @@ from twinledger.client.records.twins import Twin
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, has_unkeyed, is_log_of
 from twinledger.exchange.epcis.identifiers import has_key
 from twinledger.inputs.findings import Finding
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, suppress_codes
 
 
@@ -29,7 +30,7 @@ async def warn_of_logged_events(reads: Reads, twin: Twin) -> None:
     if not twin.private_series or twin.id.startswith(LOG_PREFIX):
         return
     commands = [
-        f"`twinledger twin erase {log.id} {series.name}`"
+        Step.ERASE_CONTENT.inline(twin=log.id, content_name=series.name)
         for log in await logs(reads)
         for series in log.private_series
         if any(each.present_readers for each in series.bindings)

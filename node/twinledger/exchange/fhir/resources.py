@@ -6,6 +6,7 @@ A fault raises ValueError, whose arguments are the cause and perhaps the detail 
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any, Final, NamedTuple, Self
@@ -19,6 +20,7 @@ PATIENT: Final = "Patient"
 SUBJECTS: Final = (PATIENT, "Device")
 OBSERVATION: Final = "Observation"
 KINDS: Final = (*SUBJECTS, OBSERVATION)
+_FURTHER_REFERENCES: Final = ("valueReference", "authorReference")
 RESOURCE_BYTES_MAX: Final = 4 << 20
 
 _ID: Final = r"[^/?#\s]{1,256}"
@@ -62,6 +64,7 @@ class Resource:
         subject: Whom it is about; None if that is no Patient or Device.
         results: Those of an Observation and of its components.
         mentions: The names by which it refers to people, other than an Observation's subject.
+        links: Of a Patient, those that are the same person; of a Device, those of its patient.
     """
 
     kind: str
@@ -72,6 +75,7 @@ class Resource:
     subject: Subject | None
     results: tuple[Result, ...]
     mentions: tuple[str, ...]
+    links: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, content: dict[str, Any], full_url: str = "") -> Self:
@@ -79,7 +83,10 @@ class Resource:
         kind, json = content["resourceType"], json_text(content)
         _check(content, json + full_url)
         name, base = _name(content, full_url), _base(full_url)
-        mentions = tuple(dict.fromkeys(_mentions(content, name)))
+        has_further = any(f'"{key}"' in json for key in _FURTHER_REFERENCES)
+        direct = tuple(dict.fromkeys(_mentions(content, name)))
+        further = _further_mentions(content, name) if has_further else ()
+        mentions = tuple(dict.fromkeys([*direct, *further]))
         if kind == OBSERVATION:
             subject = _subject(content, part(content, "subject"), base, name)
             return cls(kind, json, full_url, name, (), subject, results_of(content, json), mentions)
@@ -87,7 +94,8 @@ class Resource:
         aliases = [*identifier_names(content), *[full_url] * full_url.startswith("urn:")]
         aliases += [_UUID + content["id"]] if "id" in content else []  # as Synthea refers to it
         patient = _subject(content, part(content, "patient"), base, name)
-        return cls(kind, json, full_url, name, (*dict.fromkeys(aliases),), patient, (), mentions)
+        names = (*dict.fromkeys(aliases),)
+        return cls(kind, json, full_url, name, names, patient, (), mentions, direct)
 
     @property
     def content(self) -> dict[str, Any]:
@@ -168,8 +176,25 @@ def _mentions(content: dict[str, Any], own_name: str) -> Iterator[str]:
     references = [*objects(content, "focus"), *objects(content, "performer")]
     references += (part(each, "other") for each in objects(content, "link"))
     for reference in filter(None, [*references, part(content, "patient")]):
-        if subject := _subject(content, reference, "", own_name):
-            yield from filter(None, (subject.name, *subject.aliases, *subject.identifiers))
+        yield from _names(_subject(content, reference, "", own_name))
+
+
+def _names(subject: Subject | None) -> list[str]:
+    names = (subject.name, *subject.aliases, *subject.identifiers) if subject else ()
+    return [each for each in names if each]
+
+
+def _further_mentions(content: dict[str, Any], own_name: str) -> Iterator[str]:
+    """Yields the names in extensions and in the authors of notes, at any depth."""
+    waiting: list[Any] = [content]
+    while waiting:
+        if isinstance(value := waiting.pop(), dict):
+            waiting += value.values()
+            for key in (each for each in _FURTHER_REFERENCES if each in value):
+                with suppress(ValueError):  # a malformed one names nobody, and is not used
+                    yield from _names(_subject(content, part(value, key), "", own_name))
+        elif isinstance(value, list):
+            waiting += value
 
 
 def _subject(

@@ -28,8 +28,12 @@ _SEARCHED: Final = {"": FOLDERS, DETAILS: FOLDERS, RESULTS: (RESULTS,)}
 """By the name that is erased of a patient, the folders of other twins that may have more of it."""
 _LINKED: Final = "a link, as after a merge, says that {} is of the same person. Erase it too: {}."
 _OBSERVED: Final = (
-    "Observations of {} name this patient as their focus or performer, and stay. They go only with"
-    " all results of their twin: {}."
+    "Observations of {} name this patient, and stay. They go only with all results of their twin:"
+    " {}."
+)
+_NAMED: Final = (
+    "an extension or a note of {} names this patient, and stays. It goes only with all details of"
+    " that twin: {}."
 )
 _USED: Final = (
     "a version of the Device {} may name this patient, and stays. Whoever may erase it can destroy"
@@ -118,7 +122,7 @@ class _MentionSearch:
             if register.is_new or patient.id not in _twins_named(register, names):
                 self._unread.append(f"the key that made {patient.id}")
                 return
-            links = {it for each in own.resources() if each.kind == PATIENT for it in each.mentions}
+            links = {it for each in own.resources() if each.kind == PATIENT for it in each.links}
             linked = _twins_named(register, links) if DETAILS in folders else set()
             others = {it for each in names for it in register.twins_with(MENTION + each)}
             for twin_id in sorted((linked | others) - {patient.id}):
@@ -142,10 +146,12 @@ class _MentionSearch:
     ) -> None:
         dossier = await self._dossier(twin, folders)
         for each in (it for it in dossier.resources() if not names.isdisjoint(it.mentions)):
-            if each.kind == PATIENT:
-                self._mentions[_LINKED, ""].add(twin.id)
-            elif each.kind == OBSERVATION:
+            if each.kind == OBSERVATION:
                 self._mentions[_OBSERVED, RESULTS].add(twin.id)
+            elif names.isdisjoint(each.links):
+                self._mentions[_NAMED, DETAILS].add(twin.id)
+            elif each.kind == PATIENT:
+                self._mentions[_LINKED, ""].add(twin.id)
             elif each in dossier.present() and await self._must_go_first(twin, patient_id):
                 self._devices.add(twin.id)
             else:

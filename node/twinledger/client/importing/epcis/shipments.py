@@ -24,6 +24,7 @@ from twinledger.exchange.epcis.events import Event
 from twinledger.exchange.records import Position
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.names import member_of
@@ -219,9 +220,7 @@ class Shipments:
             raise _NoHandOverError(f"a member can have {OPEN_MAX} open offers; import again later")
         parts = packing.parts(twin_id)
         if packing.has_changed([twin_id, *parts], event.time_us):
-            raise _NoHandOverError(
-                "it was packed or unpacked since; use `twinledger twin hand-over`"
-            )
+            raise _NoHandOverError("it was packed or unpacked since; hand it over yourself")
         await self._check_parts(client, offer, parts, comparison)
         self._offers[twin_id] = offer
         what = twin_name(twin_id) + (f" with {plural(len(parts), 'part')}" if parts else "")
@@ -311,7 +310,7 @@ class Shipments:
     ) -> None:
         moves, number = [each.hand_over for each in approval.operations], approval.number
         named = {*things_of(event), *event.objects}
-        look = f"`twinledger approval show {number}`"
+        look = Step.SHOW_APPROVAL.inline(number=number)
         if any(
             it.receiver != self._member or not (it.container or it.twin_id in named) for it in moves
         ):
