@@ -167,6 +167,7 @@ def write(dump: Path, destination: Destination, *, proven: bool) -> None:
     source = Source(**fields | {"chain_id": bytes.fromhex(fields["chain_id"])}, proven=proven)
     ids = {each["id"] for each in entries(dump, "twin")}
     with destination.writer(source) as writer:
+        assert isinstance(writer, Writer)  # noqa: S101 - it is an archive
         writer.write_twins(twins(dump, ids, writer))
         writer.write_relationships(relationships(dump, ids, writer))
         for update in entries(dump, "update"):

@@ -58,7 +58,7 @@ class LogReader:
 
     def __init__(self, session: Session, reads: Reads) -> None:
         self._session, self._reads = session, reads
-        self.lacking = Counter[str]()
+        self.lacking: Counter[str] = Counter()
         """The `hidden` and `erased` periods, `pruned` samples and `partial` events."""
 
     async def events(self, log: Twin, series: str) -> AsyncIterator[Event]:

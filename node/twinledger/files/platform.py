@@ -492,7 +492,7 @@ def termination_signals() -> list[int]:
 
 def limit_memory(size: int) -> None:
     """On Linux, limits this process's data to some bytes, and has a crash leave no core file."""
-    if is_linux():
+    if sys.platform != "win32" and is_linux():
         import resource
 
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))

@@ -233,7 +233,8 @@ class Importer:
             if standard:
                 await standard.send_first(client, delivery)
             await delivery.send(work.models, in_order=True)
-            await delivery.send(transactions_of(comparison.firsts, limits), in_order=True)
+            if comparison.firsts:
+                await delivery.send(transactions_of(comparison.firsts, limits), in_order=True)
             await delivery.send_stages(comparison)
             await delivery.send_graph(comparison)
             await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())

@@ -359,6 +359,7 @@ def test_a_twin_without_a_model_keeps_its_unit_and_takes_no_other(site, plc, tmp
         with connector(config, site) as problems:
             assert "is in degreeFahrenheit" in problems[0].message
         delete_outbox(tmp_path)
+    site.client().access.grant(name, "member:insurer", [Permission.READ])
     site.client().twins.update(name, set={"units/heat": "degC"}, readers=["member:insurer"])
     with connector(config, site):
         until_settled(config, 1)

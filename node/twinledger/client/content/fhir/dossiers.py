@@ -69,9 +69,10 @@ class Dossier:
     """
 
     def __init__(self, twin_id: str, twin: Twin | None, folders: Iterable[str] = FOLDERS) -> None:
-        self.twin_id, self.twin = twin_id, twin
-        self.logs = {each: Log(each) for each in folders}
-        self.versions = defaultdict[str, list[Version]](list)
+        self.twin_id: str = twin_id
+        self.twin: Twin | None = twin
+        self.logs: dict[str, Log] = {each: Log(each) for each in folders}
+        self.versions: defaultdict[str, list[Version]] = defaultdict(list)
         self.unreadable: list[str] = []
 
     async def read(self, session: Session, holders: Holders, seconds: float | None) -> None:

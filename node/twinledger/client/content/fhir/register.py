@@ -44,12 +44,14 @@ class Register:
     """
 
     def __init__(self, member: str, source: str, new_key: str = "") -> None:
-        self.member, self._source = member, source
-        self.twin_id = f"{PREFIX}{member}-key"
+        self.member: str = member
+        self._source = source
+        self.twin_id: str = f"{PREFIX}{member}-key"
         self.twin: Twin | None = None
-        self.key, self.is_new = new_key, True
+        self.key: str = new_key
+        self.is_new: bool = True
         self.readers: tuple[str, ...] = (f"member:{member}",)
-        self.log = Log("index")
+        self.log: Log = Log("index")
         self._twins: dict[str, tuple[str, ...]] = {}
         self._added = defaultdict[str, list[str]](list)
 

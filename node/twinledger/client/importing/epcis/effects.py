@@ -32,6 +32,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.ledger.names import Section
 
+_ByTwin: TypeAlias = dict[str, dict[Fact, Position]]
 _Values: TypeAlias = list[tuple[Any, Fact]]
 _REPORTED: Final = Section.REPORTED
 
@@ -78,8 +79,8 @@ class Effects:
         *,
         with_properties: bool,
     ) -> None:
-        self.stated = _by_twin(live, with_properties=with_properties)
-        self.withdrawn = _by_twin(wrong, with_properties=True)
+        self.stated: _ByTwin = _by_twin(live, with_properties=with_properties)
+        self.withdrawn: _ByTwin = _by_twin(wrong, with_properties=True)
         self.begun: set[Link] = set()
         self.ended: set[Link] = set()
         self.private_paths: dict[str, None] = {}
@@ -257,8 +258,8 @@ def _value(
     return [it for it, fact in ordered if fact in stated or identity(it) == identity(previous)][-1]
 
 
-def _by_twin(entries: Iterable[Entry], *, with_properties: bool) -> dict[str, dict[Fact, Position]]:
-    facts: dict[str, dict[Fact, Position]] = {}
+def _by_twin(entries: Iterable[Entry], *, with_properties: bool) -> _ByTwin:
+    facts: _ByTwin = {}
     for entry in entries:
         for twin_id, fact in facts_of(entry.event, with_properties=with_properties):
             facts.setdefault(twin_id, {}).setdefault(fact, entry.position)

@@ -72,7 +72,8 @@ class Things(dict[str, Thing]):
     def __init__(self, client: Client, member: str, new_model: str, seconds: float | None) -> None:
         """`new_model` is that of the twins that the import creates."""
         super().__init__()
-        self._client, self.member, self._seconds = client, member, seconds
+        self._client, self._seconds = client, seconds
+        self.member: str = member
         self.new_model = new_model
         self._library = ModelLibrary(client.reads)
         self._with_facts: set[str] = set()

@@ -63,7 +63,7 @@ class Withdrawals:
         self._planned: list[_Withdrawal] = []
         self._denied = 0
         self._upheld: list[str] = []
-        self.leaving = defaultdict[tuple[str, str], list[Sample]](list)
+        self.leaving: defaultdict[tuple[str, str], list[Sample]] = defaultdict(list)
 
     async def add_facts(self, things: Things, wrong: Mapping[str, Mapping[Fact, Position]]) -> None:
         """Notes those of some facts that the ledger has."""

@@ -1,7 +1,7 @@
 """Decides which twin each resource belongs to, and whether it is new there. It reads nothing."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
@@ -123,10 +123,10 @@ class Filing:
         self._readers = readers
         self._last = {each.name: each for each in located if not each.fault}
         self._doubtful: set[str] = set()
-        self.obstacle = cache(self._obstacle_of)
+        self.obstacle: Callable[[str, str], str] = cache(self._obstacle_of)
         self._bases = cache(self._bases_of)
         self._erased_series = cache(self._erased_series_of)
-        self.filed = defaultdict[str, dict[str, Entry]](dict)
+        self.filed: defaultdict[str, dict[str, Entry]] = defaultdict(dict)
         self.patients: dict[str, str] = {}
 
     def add(self, located: Located) -> None:
