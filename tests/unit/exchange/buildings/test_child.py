@@ -76,6 +76,7 @@ def test_the_reader_yields_while_it_waits_so_that_closing_it_ends_the_child(tmp_
 def test_the_child_ends_when_its_parent_is_killed(tmp_path, library):
     library(HANGS)
     code = (
+        "import os, sys; sys.path.insert(0, os.getcwd());"  # for the library that hangs
         "from pathlib import Path; from twinledger.exchange.buildings.ifc import read_ifc;"
         "it = read_ifc(Path('model'), ''); next(it), next(it); print(flush=True); input()"
     )
