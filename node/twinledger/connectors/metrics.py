@@ -15,6 +15,7 @@ from prometheus_client.registry import Collector
 from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.connectors.outbox import Outbox
 from twinledger.connectors.problems import Problem
+from twinledger.ledger.names import host_and_port
 from twinledger.metrics.plain_http import Answer, listening_socket, serve
 
 _PREFIX: Final = "twinledger_outbox_"
@@ -59,19 +60,22 @@ def problems_metric(prefix: str, problems: Iterable[Problem]) -> Metric:
 
 @asynccontextmanager
 async def serving_metrics(
-    host: str,
-    port: int,
+    listen: str | None,
     outbox: Outbox | None,
     further: Callable[[], Iterable[Metric]],
     why_not_ready: Callable[[], str],
 ) -> AsyncIterator[None]:
     """Answers /readyz, and every other path with the metrics of an outbox and `further` ones.
 
-    `why_not_ready` returns an empty text while the connector is ready.
+    Without an address it does nothing. `why_not_ready` returns an empty text while all is well.
 
     Raises:
         LedgerError: CONFIG_INVALID if it cannot listen there.
     """
+    if not listen:
+        yield
+        return
+    host, port = host_and_port(listen)
     metrics = _Metrics([partial(_of_outbox, outbox), further] if outbox else [further])
 
     async def answer(path: str) -> Answer:

@@ -9,7 +9,7 @@ import random
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
-from contextlib import aclosing, nullcontext
+from contextlib import aclosing
 from dataclasses import replace
 from functools import cache
 from typing import Final, NoReturn
@@ -38,7 +38,6 @@ from twinledger.connectors.metrics import problems_metric, serving_metrics
 from twinledger.connectors.problems import Problem, Problems
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import host_and_port
 
 _KAFKA: Final = "Kafka"
 _PREFIX: Final = "twinledger_kafka_"
@@ -100,11 +99,7 @@ class Connector:
         """Runs until it is cancelled. Raises only for wrong settings, before its first share."""
         import_deferred()
         listen = self.settings.metrics.listen
-        async with (
-            serving_metrics(*host_and_port(listen), None, self._metrics, self._why_not_ready)
-            if listen
-            else nullcontext()
-        ):
+        async with serving_metrics(listen, None, self._metrics, self._why_not_ready):
             while True:
                 try:
                     await self._connect()

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import nullcontext
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, NoReturn
@@ -23,7 +22,6 @@ from twinledger.connectors.readings import Kind, Row
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
-from twinledger.ledger.names import host_and_port
 
 _BROKER: Final = "the broker"
 _BROKER_ERRORS: Final = (
@@ -84,13 +82,7 @@ async def run(
     async with outbox:
         connector = _Connector(settings, identity, outbox, on_subscribed)
         listen = settings.metrics.listen
-        async with (
-            serving_metrics(
-                *host_and_port(listen), outbox, connector.metrics, connector.why_not_ready
-            )
-            if listen
-            else nullcontext()
-        ):
+        async with serving_metrics(listen, outbox, connector.metrics, connector.why_not_ready):
             await connector.run()
 
 

@@ -4,7 +4,6 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
 from typing import Final, NoReturn
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -31,7 +30,6 @@ from twinledger.connectors.problems import OTHERS
 from twinledger.files import platform
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import host_and_port
 from twinledger.proofs.wording.phrases import plural
 
 _SERVER: Final = "the server"
@@ -88,13 +86,7 @@ async def run(
     async with outbox:
         connector = _Connector(settings, identity, outbox, on_subscribed)
         listen = settings.metrics.listen
-        async with (
-            serving_metrics(
-                *host_and_port(listen), outbox, connector.metrics, connector.why_not_ready
-            )
-            if listen
-            else nullcontext()
-        ):
+        async with serving_metrics(listen, outbox, connector.metrics, connector.why_not_ready):
             await connector.run()
 
 

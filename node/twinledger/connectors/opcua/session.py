@@ -166,7 +166,7 @@ class Session:
         return name.namespace in self._namespaces
 
     def node_id(self, name: NodeName) -> ua.NodeId:
-        """Returns a node's id in this session."""
+        """Returns a node's id with the server's present namespace index."""
         identifier: Any = name.identifier
         index: Any = self._namespaces.index(name.namespace)
         return ua.NodeId(identifier, index)

@@ -1,4 +1,4 @@
-"""What the entities and statements of a Brick model become."""
+"""A Brick model's entities become twins, and its statements values and relationships."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""What the objects, values and relationships of an IFC file become."""
+"""An IFC file's objects become twins, with their values and relationships."""
 
 import pytest
 
