@@ -10,8 +10,8 @@ import pytest
 
 from tests.support.twins.dtdl import UNITS, content, interface
 from twinledger.client import Code, LedgerError, LedgerWarning, Timestamp, to_frame
-from twinledger.client.importing import recorded_hours
 from twinledger.client.importing.delivery import Delivery
+from twinledger.client.importing.samples import recorded_hours
 from twinledger.exchange.tables.headings.header import EXPORTED_COLUMNS
 from twinledger.ledger.limits import HOUR_US
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from twinledger.client.importing.creations import PlainCosts, plain_creation
+from twinledger.client.importing.graph.creations import PlainCosts, plain_creation
 from twinledger.client.sending.packing import Cost
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits

@@ -15,7 +15,8 @@ from twinledger.client.importing.answers import answers_for
 from twinledger.client.importing.comparison import Comparison, Write, label_advice
 from twinledger.client.importing.designs.attachment import Attachment, plan_attachment
 from twinledger.client.importing.designs.revision import Revisions
-from twinledger.client.importing.first_samples import first_samples
+from twinledger.client.importing.graph.relationships import RelationshipComparison
+from twinledger.client.importing.graph.twins import TwinComparison, bare_entry
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins
 from twinledger.client.importing.plan import (
     Choices,
@@ -24,16 +25,15 @@ from twinledger.client.importing.plan import (
     OnConflict,
     ProgressCallback,
 )
-from twinledger.client.importing.recorded_hours import RecordedHours
 from twinledger.client.importing.refused_file import write_refusals
-from twinledger.client.importing.relationship_comparison import RelationshipComparison
-from twinledger.client.importing.routing import Router
-from twinledger.client.importing.sample_comparison import SampleComparison
-from twinledger.client.importing.second_names import find_second_names
+from twinledger.client.importing.samples.comparison import SampleComparison
+from twinledger.client.importing.samples.first_samples import first_samples
+from twinledger.client.importing.samples.recorded_hours import RecordedHours
+from twinledger.client.importing.samples.routing import Router
+from twinledger.client.importing.samples.second_names import find_second_names
 from twinledger.client.importing.simulations import Simulations
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client, Standard
-from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
 from twinledger.client.models import packed, parse_documents
 from twinledger.client.plans.labels import label_warning
 from twinledger.client.plans.writer import Writer
@@ -57,10 +57,10 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
 if TYPE_CHECKING:
-    from twinledger.client.importing import private as private_module
+    from twinledger.client.importing.samples import private as private_module
     from twinledger.rule_text import coverage
 else:
-    private_module = deferred("twinledger.client.importing.private")
+    private_module = deferred("twinledger.client.importing.samples.private")
     coverage = deferred("twinledger.rule_text.coverage")
 
 _Item = TypeVar("_Item")

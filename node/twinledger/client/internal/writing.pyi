@@ -1,3 +1,8 @@
+from twinledger.client.importing.classifying import Clash as Clash
+from twinledger.client.importing.classifying import Dialect as Dialect
+from twinledger.client.importing.classifying import classify as classify
+from twinledger.client.importing.private import unseen_periods as unseen_periods
+
 from twinledger.client.access import transferring as transferring
 from twinledger.client.alarms import ClosingRequest as ClosingRequest
 from twinledger.client.alarms import closing as closing
@@ -47,14 +52,10 @@ from twinledger.client.delivery.private.courier import PrivateCourier as Private
 from twinledger.client.delivery.private.oversights import check_stream as check_stream
 from twinledger.client.delivery.private.single import PrivateWrite as PrivateWrite
 from twinledger.client.delivery.recording import readings as readings
-from twinledger.client.importing.classifying import Clash as Clash
-from twinledger.client.importing.classifying import Dialect as Dialect
-from twinledger.client.importing.classifying import classify as classify
 from twinledger.client.importing.plan import Choices as Choices
 from twinledger.client.importing.plan import OnConflict as OnConflict
 from twinledger.client.importing.plan import ProgressCallback as ProgressCallback
 from twinledger.client.importing.plan import parties_of as parties_of
-from twinledger.client.importing.private import unseen_periods as unseen_periods
 from twinledger.client.ledger import WINDOW as WINDOW
 from twinledger.client.ledger import planner_of as planner_of
 from twinledger.client.ledger import sender_of as sender_of

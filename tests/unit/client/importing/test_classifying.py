@@ -2,7 +2,7 @@
 
 import pytest
 
-from twinledger.client.importing.classifying import Dialect, classify
+from twinledger.client.importing.samples.classifying import Dialect, classify
 from twinledger.client.reading.series.corrected_hours import FormerSamples, sample_identity
 
 REPLACED, WITHDRAWN = 8, 9

@@ -32,11 +32,11 @@ from twinledger.client.importing.designs.links import (
     is_group,
     stored_links,
 )
+from twinledger.client.importing.graph.relationships import HUBS_MAX, RelationshipComparison
+from twinledger.client.importing.graph.twins import bare_entry
 from twinledger.client.importing.lookups import existing_twins, incoming_count, whole
-from twinledger.client.importing.relationship_comparison import HUBS_MAX, RelationshipComparison
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client
-from twinledger.client.importing.twin_comparison import bare_entry
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.packing import Cost

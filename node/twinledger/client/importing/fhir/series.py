@@ -17,7 +17,7 @@ from twinledger.client.content.fhir.register import Register
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.lookups import whole
-from twinledger.client.importing.private import PrivatePlan, unseen_periods
+from twinledger.client.importing.samples.private import PrivatePlan, unseen_periods
 from twinledger.client.importing.staging import StagedSeries
 from twinledger.client.importing.standard import Client
 from twinledger.client.private_series.privacy import Privacy

@@ -6,7 +6,8 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.client.delivery.lateness import date_update
 from twinledger.client.importing.comparison import Comparison, Write, identity
-from twinledger.client.importing.creations import (
+from twinledger.client.importing.findings import cause_and_detail, value_text
+from twinledger.client.importing.graph.creations import (
     ABSENT,
     Key,
     PlainCosts,
@@ -15,7 +16,6 @@ from twinledger.client.importing.creations import (
     paths_above,
     plain_creation,
 )
-from twinledger.client.importing.findings import cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Operation
 from twinledger.client.plans.objects import reshaped

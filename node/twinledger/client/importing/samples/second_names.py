@@ -17,7 +17,7 @@ from typing import Final, NamedTuple, TypeAlias
 from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.naming import Naming
-from twinledger.client.importing.recorded_hours import RecordedHours, start_of, windows
+from twinledger.client.importing.samples.recorded_hours import RecordedHours, start_of, windows
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries, in_order_of_time
 from twinledger.client.reading.series.corrected_hours import sample_identity

@@ -10,7 +10,6 @@ from operator import eq
 from typing import TYPE_CHECKING, Any, Final
 
 from twinledger.client.content.private_paths import has_private_name
-from twinledger.client.importing.classifying import Clash, Dialect, classify
 from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import (
@@ -22,8 +21,14 @@ from twinledger.client.importing.findings import (
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.naming import rename_advice
 from twinledger.client.importing.plan import TWO_READINGS, OnConflict
-from twinledger.client.importing.recorded_hours import Recorded, RecordedHours, start_of, windows
 from twinledger.client.importing.routes import PRESENT
+from twinledger.client.importing.samples.classifying import Clash, Dialect, classify
+from twinledger.client.importing.samples.recorded_hours import (
+    Recorded,
+    RecordedHours,
+    start_of,
+    windows,
+)
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import (
     StagedSeries,
@@ -47,7 +52,7 @@ from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.twins.series.corrections import SampleChange
 
 if TYPE_CHECKING:
-    from twinledger.client.importing.private import PrivatePlan
+    from twinledger.client.importing.samples.private import PrivatePlan
 
 _UNSEEN: Final = "the series may have private samples of this time that you cannot read now"
 _OF_PUBLIC: Final = "the time has another value in public, and its correction would be public too"
