@@ -1,8 +1,3 @@
-from twinledger.client.importing.classifying import Clash as Clash
-from twinledger.client.importing.classifying import Dialect as Dialect
-from twinledger.client.importing.classifying import classify as classify
-from twinledger.client.importing.private import unseen_periods as unseen_periods
-
 from twinledger.client.access import transferring as transferring
 from twinledger.client.alarms import ClosingRequest as ClosingRequest
 from twinledger.client.alarms import closing as closing
@@ -56,6 +51,10 @@ from twinledger.client.importing.plan import Choices as Choices
 from twinledger.client.importing.plan import OnConflict as OnConflict
 from twinledger.client.importing.plan import ProgressCallback as ProgressCallback
 from twinledger.client.importing.plan import parties_of as parties_of
+from twinledger.client.importing.samples.classifying import Clash as Clash
+from twinledger.client.importing.samples.classifying import Dialect as Dialect
+from twinledger.client.importing.samples.classifying import classify as classify
+from twinledger.client.importing.samples.private import unseen_periods as unseen_periods
 from twinledger.client.ledger import WINDOW as WINDOW
 from twinledger.client.ledger import planner_of as planner_of
 from twinledger.client.ledger import sender_of as sender_of
