@@ -107,7 +107,8 @@ async def test_a_reader_that_the_policy_keeps_out_is_named_until_it_has_a_grant(
         await ledger.access.revoke("ward-2", reader, [Permission.READ])
         with patch("warnings.showwarning") as show:
             await ledger.content.share("ward-2", "pulse", [reader])
-        assert show.call_args.args[0].finding.fields == {"twin": "ward-2", "path": "reported/pulse"}
+        fields = {"twin": "ward-2", "path": "reported/pulse", "reader": "member:utility:device"}
+        assert show.call_args.args[0].finding.fields == fields
         (put,) = await ledger.content.stage("ward-2", {"pulse": 73}, dry_run=True)
         assert [each.code for each in (await ledger.plan(put)).findings] == ["READER_LEFT_OUT"]
         assert not (await ledger.plan(grant, put)).findings

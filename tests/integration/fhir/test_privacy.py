@@ -5,11 +5,13 @@ import hashlib
 import pytest
 
 from tests.support.cli.commands import invoke
+from tests.support.cli.user import User
 from tests.support.exchange.fhir import NINE, code, identifier, observation, patient, write_ndjson
 from tests.support.exchange.fhir_clinic import Clinic
 from tests.support.lengths import only_full
 from twinledger import testing
 from twinledger.client import Code, LedgerError, Permission, operations
+from twinledger.ledger.catalogue.steps import Step
 
 INSURER = ["member:insurer"]
 
@@ -53,6 +55,18 @@ def test_no_block_and_nothing_that_another_member_has_or_is_told_holds_a_text(si
     series = [each.name for twin in clinic.twins().values() for each in twin.private_series]
     assert len(set(series)) == 2, "two patients' series of one test have one name"
     assert not any(it.relationships or it.properties or it.series for it in twins)
+
+
+def test_a_reader_without_the_right_gets_one_warning_whose_command_ends_it(new_site, tmp_path):
+    def load(*resources):
+        file = write_ndjson(tmp_path / "in.ndjson", *resources)
+        options = "--for", "member:maker", "--yes", "--profile", new_site.profile_file()
+        return User().type("import", file, *options)
+
+    output = load(patient(), observation(), observation("o2", of="Patient/p2"))
+    assert output.count("access grant") == output.count("except its admins") == 1
+    User().follow(Step.GRANT_MODEL, output)
+    assert "grant" not in load(observation("o3", of="Patient/p3"))
 
 
 def test_the_order_in_the_blocks_is_not_that_of_the_file(clinic):

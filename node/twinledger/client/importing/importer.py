@@ -15,6 +15,7 @@ from typing import Final
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
+from twinledger.client.importing.corrections import PlannedCorrections
 from twinledger.client.importing.delivery import (
     Delivery,
     incomplete,
@@ -200,9 +201,10 @@ class Importer:
 
     async def _send_quietly(self, plan: ImportPlan, journal: Journal) -> ImportResult:
         """Sends, and passes on only the first few warnings of each kind: each twin may have one."""
-        by_code = defaultdict[str, list[Finding]](list)
+        by_code, standard = defaultdict[str, list[Finding]](list), _work_of(plan).request.standard
 
         def keep(finding: Finding) -> None:
+            finding = standard.reworded(finding) if standard else finding
             if finding not in (kept := by_code[finding.code]):
                 is_full = len(kept) >= _WARNINGS_MAX
                 kept[_WARNINGS_MAX:] = [_MORE if is_full else finding]
@@ -237,17 +239,10 @@ class Importer:
                 await delivery.send(transactions_of(comparison.firsts, limits), in_order=True)
             await delivery.send_stages(comparison)
             await delivery.send_graph(comparison)
+            if standard:
+                await standard.send_before_samples(client, delivery)
             await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())
-            for twin_id, series, changes in comparison.corrections.groups():
-                corrector = SeriesCorrector(
-                    *client,
-                    twin_id,
-                    series,
-                    comparison.corrections.reason,
-                    timeout_seconds=self.timeout_seconds,
-                    on_corrected=partial(delivery.note_recorded, "corrections"),
-                )
-                await corrector.run(map(Wanted, changes))
+            await self._correct(client, comparison.corrections, delivery)
             for attachment in work.attachments:
                 await attachment.send(client, work.request.choices, delivery, self.timeout_seconds)
             if standard:
@@ -260,6 +255,20 @@ class Importer:
             replace(each, actions=self.history.actions(each.rule)) for each in result.firings
         )
         return replace(result, firings=tuple(firings))
+
+    async def _correct(
+        self, client: Client, corrections: PlannedCorrections, delivery: Delivery
+    ) -> None:
+        for twin_id, series, changes in corrections.groups():
+            corrector = SeriesCorrector(
+                *client,
+                twin_id,
+                series,
+                corrections.reason,
+                timeout_seconds=self.timeout_seconds,
+                on_corrected=partial(delivery.note_recorded, "corrections"),
+            )
+            await corrector.run(map(Wanted, changes))
 
 
 def _check_options(staging: Staging, choices: Choices) -> None:

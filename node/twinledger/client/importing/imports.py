@@ -97,11 +97,21 @@ class Imports:
         """
         if not sources:
             raise LedgerError(Code.BAD_REQUEST, "an import needs a file or a DataFrame")
-        policy = _conflict_policy(on_conflict, reason, corrects=correct)
-        general = policy, skip_refused, create_missing, reason, public, allow_commands
-        choices = Choices(*general, Privacy.of(readers, keep).readers, keep, copies, ignore_rules)
-        choices = choices._replace(
-            design=design, attach_for=tuple(attach_for), parties=dict(parties or {}), source=source
+        choices = Choices(
+            on_conflict=_conflict_policy(on_conflict, reason, corrects=correct),
+            skip_refused=skip_refused,
+            create_missing=create_missing,
+            reason=reason,
+            public=public,
+            allow_commands=allow_commands,
+            readers=Privacy.of(readers, keep).readers,
+            keep=keep,
+            copies=copies,
+            ignore_rules=ignore_rules,
+            design=design,
+            attach_for=tuple(attach_for),
+            parties=dict(parties or {}),
+            source=source,
         )
         importer = self._importer(progress, timeout_seconds, entries_max)
         return await importer.plan(sources, mapping, options, choices)

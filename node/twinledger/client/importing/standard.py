@@ -16,6 +16,7 @@ from twinledger.client.importing.staging import Staging
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.exchange.records import StandardEntry
+from twinledger.inputs.findings import Finding
 
 
 class Client(NamedTuple):
@@ -58,6 +59,13 @@ class Standard(ABC):
     async def send_first(self, client: Client, delivery: Delivery) -> None:  # noqa: B027
         """Sends what must be in the ledger before any of the comparison's writes."""
 
+    async def send_before_samples(self, client: Client, delivery: Delivery) -> None:  # noqa: B027
+        """Sends what needs the twins and relationships, and must be there before any sample."""
+
     @abstractmethod
     async def send_last(self, client: Client, delivery: Delivery) -> None:
         """Sends the rest, after samples and corrections and before retirements."""
+
+    def reworded(self, warning: Finding) -> Finding:
+        """Returns a warning of the sending as the user gets it. Equal ones are given once."""
+        return warning

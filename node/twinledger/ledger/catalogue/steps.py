@@ -43,6 +43,7 @@ class Step(Enum):
     LIST_MODELS = "model list --profile PROFILE"
     SHOW_MODEL = "model show MODEL --profile PROFILE"
     GRANT_ACCESS = "access grant TWIN SUBJECT PERMISSION --path PATH --profile PROFILE"
+    GRANT_MODEL = "access grant --model MODEL SUBJECT PERMISSION --profile PROFILE"
     GRANT_FLEET = "access grant --model MODEL SUBJECT PERMISSION --path PATH --profile PROFILE"
 
     SHOW_CUSTODY = "twin custody TWIN --profile PROFILE"

@@ -134,6 +134,11 @@ def _measures(versions: Iterable[Version]) -> set[Measure]:
     return {each.measure for each in results if each.measure}
 
 
+def label_of(twin_id: str) -> str:
+    """Returns the label of a Patient's or a Device's twin."""
+    return LABELS[twin_id.rsplit("-", 2)[1]]
+
+
 def folder_of(kind: str) -> str:
     """Returns the log for a type of resource."""
     return RESULTS if kind == OBSERVATION else DETAILS

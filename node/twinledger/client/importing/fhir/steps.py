@@ -15,6 +15,7 @@ from twinledger.client.content.fhir.dossiers import (
     SUBJECT,
     Dossier,
     Version,
+    label_of,
 )
 from twinledger.client.content.fhir.guards import retention_error
 from twinledger.client.content.fhir.register import Register
@@ -28,7 +29,7 @@ from twinledger.client.importing.fhir.updates import (
     Update,
     destroy_leftovers,
     send_register,
-    send_updates,
+    send_update,
 )
 from twinledger.client.importing.lookups import existing_twins, whole
 from twinledger.client.importing.plan import Choices, OnConflict
@@ -39,9 +40,11 @@ from twinledger.client.sending.packing import Cost
 from twinledger.consortium.identities import identity_key
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, summary
+from twinledger.inputs.findings import Finding
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import IdentityName, member_of
-from twinledger.twins.content.rights import holders_of
+from twinledger.twins.content.rights import holders_of, member_of_reader
 from twinledger.twins.private.defaults import decode_private_models, private_models_key
 
 _SOURCE: Final = re.compile(r"[a-z][a-z0-9]{0,19}")
@@ -58,7 +61,6 @@ _TURN: Final = 1_000
 class FhirImport(Standard):
     """Imports Patient, Device and Observation resources. Each comparison replaces the last."""
 
-    _comparison: Comparison
     _register: Register
     _located: list[Located]
     _updates: dict[str, Update]
@@ -90,7 +92,7 @@ class FhirImport(Standard):
             filing.add(each)
             if number % _TURN == 0:
                 await asyncio.sleep(0)
-        self._comparison, self._updates, series = comparison, {}, dict[str, list[Series]]()
+        self._updates, series = {}, dict[str, list[Series]]()
         # The files' order may be that of the patients' names, and the ledger's order is public.
         for twin_id, filed in sorted(filing.filed.items()):
             dossier = dossiers[twin_id]
@@ -109,16 +111,16 @@ class FhirImport(Standard):
         for twin_id, touched in series.items():
             if not (dossiers[twin_id].is_erased or any(each.is_unsettled for each in touched)):
                 leftovers = dossiers[twin_id].leftovers(filing.filed[twin_id])
-                await self._plan_destruction(client, twin_id, leftovers)
+                await self._plan_destruction(client, comparison, twin_id, leftovers)
         comparison.stop = comparison.stop or _conflict(comparison, self.choices)
 
     async def _plan_destruction(
-        self, client: Client, twin_id: str, leftovers: list[Version]
+        self, client: Client, comparison: Comparison, twin_id: str, leftovers: list[Version]
     ) -> None:
         """Plans to destroy the versions that were filed under the wrong patient."""
         if not leftovers:
             return
-        comparison, erasure = self._comparison, operations.erase_content(twin_id, leftovers[0].path)
+        erasure = operations.erase_content(twin_id, leftovers[0].path)
         self._leftovers[twin_id] = {each.name for each in leftovers}
         comparison.new["files"] += 1
         comparison.notes += [_MOVED] * (len(self._leftovers) == 1)
@@ -171,7 +173,7 @@ class FhirImport(Standard):
             comparison.existing[twin_id], comparison.models[twin_id] = twin, twin.model
             comparison.present["twins"] += 1
         elif update.file_count:
-            label = comparison.models[twin_id] = LABELS[twin_id.rsplit("-", 2)[1]]
+            label = comparison.models[twin_id] = label_of(twin_id)
             creation = operations.create_twin(twin_id, model=label)
             raw, cost = creation.SerializeToString(), Cost.of(creation, comparison.limits)
             write = Write(raw, cost, "twins", 1, (twin_id,), entry.exact_position)
@@ -194,14 +196,14 @@ class FhirImport(Standard):
             comparison.notes.append(f"{text}, for {register.member} alone")
 
     async def send_first(self, client: Client, delivery: Delivery) -> None:
-        """Stores the key and the index, and then the twins with their files and values."""
-        if not self._updates:
-            return
-        seconds, comparison = self.timeout_seconds, self._comparison
-        await send_register(client, delivery, self._register, seconds)
-        await delivery.send_graph(comparison)
-        comparison.creations.clear()  # the importer would send them only after this step
-        await send_updates(client, delivery, self._updates, seconds)
+        """Stores the key and the index, without which no import would find the twins again."""
+        if self._updates:
+            await send_register(client, delivery, self._register, self.timeout_seconds)
+
+    async def send_before_samples(self, client: Client, delivery: Delivery) -> None:
+        """Stores the files and values of several twins at a time."""
+        updates, seconds = self._updates, self.timeout_seconds
+        await for_each(updates, lambda it: send_update(client, delivery, updates[it], seconds))
 
     async def send_last(self, client: Client, delivery: Delivery) -> None:
         """Destroys the versions of the Observations that have moved."""
@@ -209,6 +211,20 @@ class FhirImport(Standard):
             terms = self._register, self.choices.copies, self.timeout_seconds
             if receipt := await destroy_leftovers(client, twin_id, names, *terms):
                 delivery.note_recorded("files", 1, [receipt])
+
+    def reworded(self, warning: Finding) -> Finding:
+        """Advises a grant for the models, where each value and series would ask for its own."""
+        reader = warning.fields.get("reader")
+        if not reader or warning.fields["twin"] == self._register.twin_id:
+            return warning
+        labels = sorted({label_of(each) for each in (*self._updates, warning.fields["twin"])})
+        grants = (
+            Step.GRANT_MODEL.inline(model=it, subject=reader, permission="read") for it in labels
+        )
+        is_member = reader == f"member:{member_of_reader(reader)}"
+        who = f"{reader}, except its admins and auditors," if is_member else reader
+        text = f"{who} may not read all of this import. Grant that with {' and '.join(grants)}."
+        return Finding(warning.code, text, **warning.fields)
 
 
 async def _require_no_retention(client: Client, member: str) -> None:

@@ -5,10 +5,9 @@ So of two imports at once, one stops before it overwrites the other's key or res
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from twinledger.client import operations
-from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.content.fhir.dossiers import KEY_LABEL, RESULTS, Dossier
 from twinledger.client.content.fhir.logs import Log
 from twinledger.client.content.fhir.register import KEY, Register
@@ -17,21 +16,13 @@ from twinledger.client.content.staging import Source, Stager, Terms, value_sourc
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.standard import Client
 from twinledger.client.operations import Operation
-from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.inputs.findings import Finding
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import member_of
-
-_LEFT_OUT: Final = "READER_LEFT_OUT"
-_GRANT: Final = (
-    "a reader who is no admin or auditor also needs the right to read these twins. Grant it once"
-    " for each of the models FHIR-Patient and FHIR-Device (docs/fhir.md)."
-)
 
 
 class Update(NamedTuple):
@@ -65,22 +56,7 @@ async def send_register(
     values = {KEY: register.key} if register.is_new else {}
     update = Update(register.twin_id, register.twin, values, [register.log], register.readers)
     if values or update.file_count:
-        await _send_update(client, delivery, update, seconds)
-
-
-async def send_updates(
-    client: Client, delivery: Delivery, updates: Mapping[str, Update], seconds: float | None
-) -> None:
-    """Updates several twins at a time. A warning that each value would repeat comes only once."""
-    firsts: dict[str, Finding] = {}
-
-    def keep_first(finding: Finding) -> None:
-        lacks_right = finding.code == _LEFT_OUT and "path" in finding.fields
-        firsts.setdefault(finding.code, Finding(_LEFT_OUT, _GRANT) if lacks_right else finding)
-
-    with redirected(keep_first):
-        await for_each(updates, lambda it: _send_update(client, delivery, updates[it], seconds))
-    warn(firsts.values(), may_raise=False)
+        await send_update(client, delivery, update, seconds)
 
 
 async def destroy_leftovers(
@@ -115,7 +91,7 @@ async def destroy_leftovers(
     return await _commit(client, twin_id, version, changes, seconds)
 
 
-async def _send_update(
+async def send_update(
     client: Client, delivery: Delivery, update: Update, seconds: float | None
 ) -> None:
     """Stores the values and then the files, so that a stored resource always has its values."""

@@ -102,4 +102,4 @@ def _kept_out(twin_id: str, policy: TwinPolicy, path: str, reader: Subject) -> F
         f"the policy of {twin_id} keeps {reader.text} from reading {path.removeprefix('reported/')}"
         f"{exception}. Whoever administers it can grant that: {grant}"
     )
-    return Finding(_CODE, text, twin=twin_id, path=path)
+    return Finding(_CODE, text, twin=twin_id, path=path, reader=reader.text)
