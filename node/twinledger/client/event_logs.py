@@ -1,26 +1,60 @@
-"""Reads the members' logs of EPCIS events, for an import and an export."""
+"""Reads the members' logs of EPCIS events, for an import, an export and an erasure."""
 
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Sequence
+from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
+from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples
 from twinledger.client.series_reads import SeriesReader
-from twinledger.exchange.epcis.event_log import events_in, is_log_of, is_log_series
+from twinledger.consortium.identities import IdentityRecord, identity_key
+from twinledger.exchange.epcis.event_log import LOG_PREFIX, events_in, is_log_of, is_log_series
 from twinledger.exchange.epcis.events import Event
 from twinledger.exchange.epcis.sensors import Reading
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import member_of
+from twinledger.ledger.names import IdentityName, member_of
+from twinledger.twins.access import READ_ALL
 from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
 
 _WINDOW_SAMPLES: Final = 5_000
+
+
+async def logs(reads: Reads, member: str = "") -> list[Twin]:
+    """Returns the twins that are named as the logs of their owners: a member's, or all."""
+    request = twin_requests.listing(LOG_PREFIX + member, member, "", only_active=False, after="")
+    async with aclosing(reads.summaries(request)) as summaries:
+        twin_ids = {each.id async for each in summaries}
+    twins = []
+    for twin_id in sorted(twin_ids | {LOG_PREFIX + member} if member else twin_ids):
+        with suppress_codes(Code.TWIN_NOT_FOUND):  # no list is proven to be complete
+            twins.append(await reads.complete_twin(twin_id))
+    return [each for each in twins if is_log_of(each.id, each.owner)]
+
+
+async def members_with_hidden_logs(
+    session: Session, reads: Reads, members: Iterable[str], seen: Iterable[Twin]
+) -> list[str]:
+    """Returns those of some other members that have none of the `seen` logs, and may hide one."""
+    if session.identity is None:
+        return []
+    others = sorted({*members} - {session.identity.member, *(each.owner for each in seen)})
+    if others and (await identity_record(reads, session.identity.name)).role in READ_ALL:
+        return []
+    return others
+
+
+async def identity_record(reads: Reads, name: str) -> IdentityRecord:
+    """Returns the record of an identity that exists."""
+    raw = await reads.state_record(identity_key(IdentityName(name)))
+    return IdentityRecord.decode(IdentityName(name), raw or b"")
 
 
 def is_genuine(log: Twin) -> bool:
@@ -61,7 +95,7 @@ class LogReader:
         self.lacking: Counter[str] = Counter()
         """The `hidden` and `erased` periods, `pruned` samples and `partial` events."""
 
-    async def events(self, log: Twin, series: str) -> AsyncIterator[Event]:
+    async def events(self, log: Twin, series: str) -> AsyncGenerator[Event, None]:
         """Yields the events that a series had at the log's height, in the order of time."""
         reader = SeriesReader(self._session, self._reads, log.id, series)
         end_us = hour_of(self._session.time.now_us) + 2 * HOUR_US

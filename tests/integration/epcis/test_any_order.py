@@ -8,6 +8,7 @@ import pytest
 
 from tests.support.exchange.epcis import declared, document, event, measuring, new_box, packing
 from twinledger import testing
+from twinledger.client import Permission
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -68,7 +69,24 @@ def state_of(ledger):
     )
 
 
-def compare(seed, folder, count):
+def forge(site, chance, ids):
+    """Records random facts as a member that may only record telemetry."""
+    present = [each.id for each in site.client().twins.list(prefix="sgtin:")]
+    for twin_id in chance.sample(present, min(2, len(present))):
+        action, other = {"action": chance.choice(["ADD", "DELETE"])}, chance.choice(ids)
+        fact = chance.choice(
+            [
+                {"disposition": chance.choice(["active", "damaged", "lost"])},
+                action | {"relationship": "contains", "target": other},
+                {"action": "DELETE", "relationship": "contains"},
+                action | {"parent": other},
+            ]
+        )
+        time_us = 1_772_411_400_000_000 + chance.randrange(20) * 3_600_000_000
+        site.client("polar/admin").twins.record(twin_id, {"epcis": [(time_us, fact)]})
+
+
+def compare(seed, folder, count, *, is_forged=False):
     chance, ids = random.Random(seed), dict(new_box() for _ in range(5))
     events = random_events(chance, [*ids], count)
     wrong = chance.sample(events, count // 3)
@@ -76,10 +94,13 @@ def compare(seed, folder, count):
     chance.shuffle(entries)
     cuts = [0, *sorted(chance.sample(range(1, len(entries)), count // 2)), len(entries)]
     files = [document(folder, *entries[a:b]) for a, b in pairwise(cuts)]
-    with testing.TestLedger(["maker"], protocol=3) as site:
+    with testing.TestLedger(["maker", "polar"], protocol=3) as site:
         ledger = site.client()
+        ledger.access.grant_fleet("sgtin", "member:polar", [Permission.WRITE], path="telemetry")
         for path in files:
             ledger.imports.load(path)
+            if is_forged:
+                forge(site, chance, [*ids.values()])
         assert state_of(ledger) == replayed([it for it in events if it not in wrong], ids)
         for path in files:
             assert str(ledger.imports.plan(path).new) == "nothing"
@@ -93,3 +114,8 @@ def compare(seed, folder, count):
 @pytest.mark.parametrize("seed", range(2))
 def test_the_state_and_the_export_depend_on_the_events_alone(seed, tmp_path):
     compare(seed, tmp_path, 12)
+
+
+@pytest.mark.parametrize("seed", range(2, 4))
+def test_facts_of_a_writer_without_the_right_change_no_outcome(seed, tmp_path):
+    compare(seed, tmp_path, 12, is_forged=True)

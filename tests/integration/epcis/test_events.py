@@ -2,18 +2,12 @@
 
 import pytest
 
-from tests.support.exchange.epcis import declared, event, measuring, new_box, packing
-from twinledger.client import Code, LedgerError, Permission
+from tests.support.exchange.epcis import declared, event, measuring, new_box, packing, related
+from twinledger.client import Code, LedgerError
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.epcis import things
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
-
-
-def related(site, twin_id, name="contains"):
-    return {
-        it.target_id for it in site.client().twins.get(twin_id).relationships if it.name == name
-    }
 
 
 def temperatures(site, twin_id):
@@ -199,56 +193,8 @@ def test_a_repeat_does_not_undo_a_persons_return_to_an_earlier_value(site, load,
     ]
     load(*events)
     site.client().twins.update(box_id, set={"disposition": "active"})
-    assert plan(*events).new.total == 0
-
-
-def test_the_owners_import_carries_out_no_fact_of_a_writer_without_the_right(site, load):
-    (box, box_id), (other, other_id) = new_box(), new_box()
-    load(event(4, epcList=[box, other], disposition="active"))
-    site.client().access.grant(box_id, "member:polar", [Permission.WRITE], path="telemetry")
-    assert load(event(9, epcList=[box], disposition="lost"), by="polar/admin").new.samples == 1
-    forged = {"disposition": "destroyed", "action": "ADD", "relationship": "contains"}
-    facts = [(1_772_445_600_000_000, forged | {"target": other_id})]
-    site.client("polar/admin").twins.record(box_id, {"epcis": facts})
-    load(packing(5, box, action="DELETE", disposition="recalled"))
-    assert site.client().twins.get(box_id).reported == {"disposition": "recalled"}
-    assert related(site, box_id) == set()
-
-
-@pytest.mark.parametrize("by", ["maker/admin", "maker/dock"])
-def test_a_declaration_restores_no_fact_of_a_writer_without_the_right(site, load, by):
-    (box, box_id), (other, other_id) = new_box(), new_box()
-    load(event(3, epcList=[box, other], disposition="active"))
-    load(event(4, epcList=[box], disposition="recalled"))
-    load(wrong := packing(12, box, action="DELETE", disposition="damaged"))
-    site.client().access.grant(box_id, "member:polar", [Permission.WRITE], path="telemetry")
-    link = {"action": "ADD", "relationship": "contains", "target": other_id}
-    facts = [(1_772_445_600_000_000, it) for it in ({"disposition": "active"}, link)]
-    site.client("polar/admin").twins.record(box_id, {"epcis": facts})
-    (warning,) = load(declared(wrong), by=by).warnings
-    assert (warning.code, str(warning).count("by polar/admin")) == ("NOT_RESTORED", 2)
-    assert site.client().twins.get(box_id).reported == {"disposition": "recalled"}
-    assert related(site, box_id) == set()
-
-
-@pytest.mark.parametrize("options", [{}, {"readers": ["member:maker"], "public": True}])
-def test_a_declaration_restores_what_came_too_late_to_take_effect(site, load, options):
-    (pallet, pallet_id), (box, box_id) = new_box(), new_box()
-    load(wrong := packing(6, pallet, box, action="DELETE", disposition="damaged"), **options)
-    load(packing(5, pallet, box, disposition="active"), by="maker/admin", **options)
-    made = load(declared(wrong), **options)
-    assert "NOT_RESTORED" not in {each.code for each in made.warnings}
-    assert site.client().twins.get(box_id).reported == {"disposition": "active"}
-    assert related(site, pallet_id) == {box_id}
-
-
-def test_a_repeat_carries_out_no_unpacking_of_a_writer_without_the_right(site, load, plan):
-    (pallet, pallet_id), (box, _) = new_box(), new_box()
-    load(packed := packing(5, pallet, box))
-    site.client().access.grant(pallet_id, "member:polar", [Permission.WRITE], path="telemetry")
-    facts = [(1_772_445_600_000_000, {"action": "DELETE", "relationship": "contains"})]
-    site.client("polar/admin").twins.record(pallet_id, {"epcis": facts})
-    assert plan(packed).new.total == 0
+    load(later := event(7, epcList=[box], bizStep="storing"))
+    assert plan(*events, later).new.total == 0
 
 
 def test_a_reading_of_null_is_counted(plan):

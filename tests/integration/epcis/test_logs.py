@@ -1,7 +1,6 @@
 """A log is its member's word only, and shows no more than the series of its twins."""
 
 import json
-import warnings
 
 import pytest
 
@@ -10,34 +9,19 @@ from tests.support.exchange.epcis import (
     declared,
     document,
     event,
+    export,
     measuring,
     new_box,
     passage,
 )
 from twinledger import testing
-from twinledger.client import Code, LedgerError, LedgerWarning, Permission, operations
+from twinledger.client import LedgerError, Permission, operations
 from twinledger.consortium.governance.changes import ChangeRules
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
 POLAR = "polar/admin"
 FOR_POLAR = {"readers": ["member:polar"]}
-
-
-def export(ledger, path, **options):
-    result = ledger.export(path, format="epcis", force=True, **options)
-    events = json.loads(path.read_text(encoding="utf-8"))["epcisBody"]["eventList"]
-    return events, {each.kind for each in result.left_out}
-
-
-def test_a_member_that_lost_a_series_gets_no_further_reading_through_the_log(site, load, plan):
-    box, box_id = new_box()
-    load(measuring(6, box, {5: 5.0}), **FOR_POLAR)
-    with pytest.warns(LedgerWarning, match="came as EPCIS events stay readable"):
-        site.client().content.unshare(box_id, "temperature", ["member:polar"])
-    with pytest.raises(LedgerError, match="member:polar may not read temperature"):
-        plan(measuring(8, box, {7: 6.0}), **FOR_POLAR).check()
-    load(measuring(8, box, {7: 6.0}), readers=["member:maker"])
 
 
 def test_a_log_keeps_a_reading_no_longer_than_its_series(site, load, plan):
@@ -48,27 +32,6 @@ def test_a_log_keeps_a_reading_no_longer_than_its_series(site, load, plan):
             plan(each, model="Brief", **FOR_POLAR).check()
         load(each, model="Brief", keep="36525d", **FOR_POLAR)
     site.client().models.end_private("Brief")
-
-
-def test_an_erasure_names_the_log_and_no_import_undoes_it(tmp_path):
-    box, box_id = new_box()
-    path = document(tmp_path, measuring(6, box, {5: 5.0}))
-    with testing.TestLedger(["maker", "polar"], protocol=3) as site:
-        maker = site.client()
-        maker.imports.load(path, **FOR_POLAR)
-        maker.imports.load(plain := document(tmp_path, event(7, epcList=[box])), **FOR_POLAR)
-        (series,) = (each.name for each in maker.twins.get("epcis:maker").private_series)
-        with pytest.warns(LedgerWarning, match=f"twin erase epcis:maker {series}"):
-            maker.content.erase(box_id, "temperature")
-        events, left_out = export(maker, tmp_path / "rest.json")
-        assert (len(events), "erased_readings" in left_out) == (1, True)
-        maker.content.erase("epcis:maker", series)
-        made = maker.imports.plan(path, readers=["member:maker"], skip_refused=True)
-        assert ([it.code for it in made.refusals], made.new.total) == ([Code.SERIES_ERASED], 0)
-        with pytest.raises(LedgerError, match="were erased"):
-            maker.imports.load(plain)
-        made = maker.imports.plan(plain, readers=["member:maker"])
-        assert "WAS_ERASED" in {each.code for each in made.warnings}
 
 
 def test_a_ledger_that_requires_models_gets_a_model_for_the_log(tmp_path):
@@ -134,18 +97,14 @@ def test_another_members_shipping_event_hides_no_hand_over(site, load, tmp_path)
     assert "receiving" in {each.get("bizStep") for each in events}
 
 
-def test_an_erasure_names_only_the_logs_that_may_have_readings_of_its_twin(tmp_path):
-    with testing.TestLedger(["maker"], protocol=3) as site:
-        maker, private = site.client(), {"readers": ["member:maker"]}
-        maker.imports.load(document(tmp_path, measuring(6, new_box()[0], {5: 5.0})), **private)
-        maker.twins.create("pump")
-        maker.twins.record("pump", {"flow": [(1_772_427_600_000_000, 1.0)]}, **private)
-        with warnings.catch_warnings(action="error", category=LedgerWarning):
-            maker.content.erase("pump", "flow")
-        path = document(tmp_path, measuring(6, "urn:twinledger:twin:pump", {5: 5.0}))
-        maker.imports.load(path, **private)
-        with pytest.warns(LedgerWarning, match=r"events: `[^`]* private-\w+-any [^`]*`\."):
-            maker.content.erase("pump", "temperature")
+def test_an_operators_export_counts_the_members_whose_logs_it_cannot_see(site, load, tmp_path):
+    box, box_id = new_box()
+    load(own := event(5, epcList=[box]))
+    load(event(6, epcList=[box]), by=POLAR)
+    events, left_out = export(site.client("maker/dock"), tmp_path / "some.json", prefix=box_id)
+    assert (events, "hidden_logs" in left_out) == ([own], True)
+    events, left_out = export(site.client(), tmp_path / "all.json", prefix=box_id)
+    assert (len(events), "hidden_logs" in left_out) == (2, False)
 
 
 def test_a_custodian_declares_its_event_wrong_and_hears_of_logs_that_it_cannot_read(

@@ -63,3 +63,15 @@ def document(folder: Path, *events, **fields) -> Path:
     path = folder / f"events-{next(_NUMBERS)}.json"
     path.write_text(json.dumps(content | fields), encoding="utf-8")
     return path
+
+
+def related(site, twin_id, name="contains"):
+    twin = site.client().twins.get(twin_id)
+    return {each.target_id for each in twin.relationships if each.name == name}
+
+
+def export(ledger, path, **options):
+    """Returns the exported events, and the kinds of things that were left out."""
+    result = ledger.export(path, format="epcis", force=True, **options)
+    events = json.loads(path.read_text(encoding="utf-8"))["epcisBody"]["eventList"]
+    return events, {each.kind for each in result.left_out}

@@ -27,7 +27,6 @@ from twinledger.client.internal.writing import (
     selected,
     sharing,
     unsharing,
-    warn_of_copies,
 )
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
@@ -157,8 +156,6 @@ def erase(
     for series, periods in selection.series.periods.items():
         readers = sorted({one for each in periods for one in each.present_readers})
         parts[series_leaf_key(series)] = f"the private samples for {', '.join(readers)}"
-    if selection.series.periods:
-        connection.run(lambda it: warn_of_copies(it.content, selection.twin))
     if parts and not (yes or dry_run):
         _confirm(twin_id, parts)
 

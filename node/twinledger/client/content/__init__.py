@@ -4,7 +4,8 @@ Bytes are sent to a node of the author's own member and to no other. Whatever co
 against the ledger's commitment, so any holder may be asked for it.
 
 Read in this order: ``contents`` is `ledger.content`; ``selecting`` finds the paths of a name;
-``holders`` chooses the nodes; ``staging`` sends; ``opening`` reads headers and values, and
-``fetching`` files; ``status`` verifies the holders' statements; ``private_paths`` keeps a private
-value from being sent in the clear; ``fhir`` has the files that an import of FHIR stores.
+``staging`` sends; ``opening`` reads headers and values, and ``fetching`` files; ``status`` verifies
+the holders' statements; ``private_paths`` keeps a private value from being sent in the clear;
+``fhir`` has the files that an import of FHIR stores, and ``logged_events`` finds readings in those
+of EPCIS.
 """

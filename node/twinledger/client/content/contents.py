@@ -13,13 +13,12 @@ from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
-from twinledger.client.content.holders import Patience, held_paths
 from twinledger.client.content.opening import Opener, put_by
 from twinledger.client.content.private_paths import certified_twin, own_twin, private_paths_of
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.proofs import Proof
+from twinledger.client.reading.holders import Patience, held_paths
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import (
@@ -37,7 +36,6 @@ from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.durations import keep_days
-from twinledger.inputs.findings import findings
 from twinledger.ledger.content.reference import FILE, Reference, is_file
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
@@ -396,8 +394,6 @@ class Contents:
         selection = await selected(
             self, twin_id, name, timeout_seconds, len(authors), to_erase=True
         )
-        if selection.series.periods:
-            await warn_of_copies(self, selection.twin)
         return await self._apply(selection.erasing(), timeout_seconds, authors, dry_run)
 
     async def _apply(
@@ -551,14 +547,17 @@ async def selected(
 ) -> "changing.Selection":
     """Returns all that is private at or below a name in the newest twin.
 
-    With `to_erase` it raises if stored FHIR resources would keep a copy of that.
+    With `to_erase` it raises if stored FHIR resources or EPCIS events would keep a copy of that.
     """
     twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
     writer, reads, opener = contents._writer, contents._reads, contents._opener  # noqa: SLF001
     if to_erase:
         await fhir_guards.check_erasure(writer, reads, opener, twin, name, seconds)
     own, limits = opener.holders.own, writer.session.limits
-    return changing.Selection(twin, name, own, limits, max(1, authors))
+    selection = changing.Selection(twin, name, own, limits, max(1, authors))
+    if to_erase:
+        await logged_events.check_logs(writer.session, reads, selection, None)
+    return selection
 
 
 async def sharing(
@@ -596,18 +595,8 @@ async def unsharing(
     if own in holders_of(removed):
         for status in await contents.status(twin_id, name, timeout_seconds=seconds):
             content_status.require_handed_over(status, own, removed)
-    if selection.series.periods:
-        await warn_of_copies(contents, selection.twin)
+    await logged_events.check_logs(contents._session, contents._reads, selection, readers)  # noqa: SLF001
     return transactions
-
-
-async def warn_of_copies(contents: Contents, twin: Twin) -> None:
-    """Warns if EPCIS events hold the values of a twin's private series too. It stops nothing."""
-    try:
-        await logged_events.warn_of_logged_events(contents._reads, twin)  # noqa: SLF001
-    except LedgerError as error:
-        text = f"if readings came as EPCIS events, they stay in those. None was read: {error.code}."
-        warn(findings("STILL_STORED", [text], twin=twin.id))
 
 
 def _not_empty(name: str) -> str:

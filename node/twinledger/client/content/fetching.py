@@ -17,7 +17,7 @@ import grpc.aio
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.content.holders import Holders, Patience, most_telling, next_message
+from twinledger.client.reading.holders import Holders, Patience, most_telling, next_message
 from twinledger.client.records.content import OpenedContent, Phase, Progress
 from twinledger.files import platform
 from twinledger.ledger.content.header import CHUNK_BYTES, Header, open_header

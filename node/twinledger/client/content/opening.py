@@ -13,9 +13,9 @@ from twinledger.client.connection.attempts import ATTEMPT_SECONDS
 from twinledger.client.connection.failures import NotAccepted, from_message
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.content.holders import Holders, Patience, most_telling
 from twinledger.client.content.private_paths import PrivatePaths, private_paths_of
 from twinledger.client.proofs import Proof, with_opening
+from twinledger.client.reading.holders import Holders, Patience, most_telling
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.twins import Twin, TwinUpdate

@@ -9,8 +9,8 @@ from typing import Final
 
 from twinledger.client.connection.public_paths import PublicPaths
 from twinledger.client.connection.session import Session
-from twinledger.client.content.holders import Holders
 from twinledger.client.operations import Change
+from twinledger.client.reading.holders import Holders
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.consent import current_consent

@@ -13,8 +13,8 @@ from twinledger.client.connection.attempts import ATTEMPT_SECONDS
 from twinledger.client.connection.failures import from_message
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.content.holders import Holders
 from twinledger.client.content.status import witness_keys
+from twinledger.client.reading.holders import Holders
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, HolderState, SeriesHolder, SeriesStatus
 from twinledger.client.records.twins import Twin

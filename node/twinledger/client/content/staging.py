@@ -26,12 +26,12 @@ from twinledger.client.connection.failures import FinalStatus
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.content.holders import Holders, Patience, next_message
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.private_paths import overlap, own_twin
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.holders import Holders, Patience, next_message
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking

@@ -10,7 +10,7 @@ from typing import Final
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
 from twinledger.client.connection.failures import from_message
 from twinledger.client.connection.session import Session
-from twinledger.client.content.holders import Holders, Patience
+from twinledger.client.reading.holders import Holders, Patience
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, HolderState, HolderStatus
 from twinledger.client.records.twins import Twin

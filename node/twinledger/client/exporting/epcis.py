@@ -6,10 +6,17 @@ from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import aclosing
 from typing import Any, Final, TextIO
 
-from twinledger.client.event_logs import LogReader, erased_series, is_genuine, series_of
+from twinledger.client.event_logs import (
+    LogReader,
+    erased_series,
+    is_genuine,
+    members_with_hidden_logs,
+    series_of,
+)
 from twinledger.client.exporting.documents import DocumentExport
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.custody import ENTRIES_MAX, custodians, read_custody
+from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.archive.manifest import Omission, Reason
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, PRIVATE_KEY, SOURCE_KEY, mark_of
@@ -34,6 +41,10 @@ class EpcisOmission(Reason):
     OTHER_CUSTODY = "sales, take-overs and reports of loss", "only hand-overs become events"
     PARTIAL_EVENTS = "incomplete events", "run the import that was interrupted again"
     HIDDEN_EVENTS = "periods of events that are private to others or gone", "export as a reader"
+    HIDDEN_LOGS = (
+        "members whose events, if they have any, are hidden from you",
+        "export as an admin",
+    )
     ERASED_READINGS = "events with a reading that was erased", "their log still has them"
     FALSE_LOGS = "logs that another member owns or has written", "they are nobody's word"
     DISPUTED_DECLARATIONS = (
@@ -62,6 +73,7 @@ class _Document:
         self._marks = defaultdict[str, set[str]](set)
         self._stating = defaultdict[tuple[int, str], set[str]](set)
         self._declarations: list[tuple[str, Event, bool]] = []
+        self._logs: list[Twin] = []
 
     async def write(self) -> None:
         output, created = self._output, Timestamp(self._source.block_time_us).isoformat()
@@ -81,14 +93,22 @@ class _Document:
             output.left_out[EpcisOmission.EVENTLESS_TWINS] += len(things) - named
         output.left_out[EpcisOmission.TWINS_AS_EVENTS] = output.counts["twins"]
         output.counts["events"] = len(self._written)
-        lacking = self._reader.lacking
-        output.left_out[EpcisOmission.HIDDEN_EVENTS] += lacking["hidden"] + lacking["erased"]
-        output.left_out[EpcisOmission.PARTIAL_EVENTS] += lacking["partial"]
-        output.left_out[Omission.PRUNED_SAMPLES] += lacking["pruned"]
+        await self._count_unread()
         logs = {member: sorted(marks) for member, marks in sorted(self._marks.items())}
         tail: dict[str, Any] = {PRIVATE_KEY: True} if output.has_private_samples else {}
         tail[SOURCE_KEY] = {"chain": self._export.session.chain_id.hex(), "logs": logs}
         self._stream.write(f"\n]}}, {json.dumps(tail)[1:]}\n")
+
+    async def _count_unread(self) -> None:
+        session, reads, left_out = self._export.session, self._export.reads, self._output.left_out
+        state = await reads.consortium(None, allow_uncertified=False)
+        members = (each.name for each in state.consortium.members)
+        hidden = await members_with_hidden_logs(session, reads, members, self._logs)
+        lacking = self._reader.lacking
+        left_out[EpcisOmission.HIDDEN_LOGS] += len(hidden)
+        left_out[EpcisOmission.HIDDEN_EVENTS] += lacking["hidden"] + lacking["erased"]
+        left_out[EpcisOmission.PARTIAL_EVENTS] += lacking["partial"]
+        left_out[Omission.PRUNED_SAMPLES] += lacking["pruned"]
 
     async def _pages(self, prefix: str) -> AsyncIterator[list[str]]:
         request, page = twin_requests.listing(prefix, "", "", only_active=False, after=""), []
@@ -138,6 +158,7 @@ class _Document:
             if error.code is not Code.PRUNED:
                 raise
             twin = await export.past.by_block_time(twin_id, self._source.height, None)
+        self._logs.append(twin)
         if not is_genuine(twin):
             self._output.left_out[EpcisOmission.FALSE_LOGS] += 1
             return

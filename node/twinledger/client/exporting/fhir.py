@@ -14,10 +14,10 @@ from twinledger.client.content.fhir.dossiers import (
     Dossier,
 )
 from twinledger.client.content.fhir.logs import parts_of
-from twinledger.client.content.holders import Holders
 from twinledger.client.exporting.documents import DocumentExport
 from twinledger.client.exporting.snapshot import Snapshot
 from twinledger.client.exporting.spool import open_spool
+from twinledger.client.reading.holders import Holders
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.archive.manifest import Omission, Reason
 from twinledger.exchange.fhir.json_text import json_text

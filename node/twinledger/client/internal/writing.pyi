@@ -11,7 +11,6 @@ from twinledger.client.approvals.conditions import limit_sentences as limit_sent
 from twinledger.client.content.contents import selected as selected
 from twinledger.client.content.contents import sharing as sharing
 from twinledger.client.content.contents import unsharing as unsharing
-from twinledger.client.content.contents import warn_of_copies as warn_of_copies
 from twinledger.client.correcting.corrector import SeriesCorrector as SeriesCorrector
 from twinledger.client.correcting.corrector import Wanted as Wanted
 from twinledger.client.correcting.periods import withdrawals as withdrawals

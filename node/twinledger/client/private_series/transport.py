@@ -12,7 +12,7 @@ from twinledger.client.connection.attempts import ATTEMPT_SECONDS
 from twinledger.client.connection.failures import RETRYABLE, FinalStatus
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.content.holders import Holders, Patience, next_message
+from twinledger.client.reading.holders import Holders, Patience, next_message
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.trusted import trusted_answers
 from twinledger.ledger.canonical import encode

@@ -8,6 +8,6 @@ and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams
 ``verified_access`` and ``verified_models``; ``proven_records`` and ``proven_trace`` (from claims to
 records); ``agreement`` (reads while certification lags); ``twin_lists`` (with subtypes or
 properties); ``past`` (twins as they were); ``series/`` (samples and corrections, checked against
-totals); ``twin_requests`` (the messages that both kinds of reads take); and ``best_effort`` (reads
-for warnings).
+totals); ``twin_requests`` (the messages that both kinds of reads take); ``holders`` (the nodes that
+have private data); and ``best_effort`` (reads for warnings).
 """

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from twinledger.exchange.epcis.events import BadEventError, Event, digest_of, read_event
+from twinledger.exchange.epcis.identifiers import has_key
 from twinledger.exchange.epcis.sensors import sensed
 
 LOG_PREFIX: Final = "epcis:"
@@ -19,6 +20,8 @@ PUBLIC_SERIES: Final = "events"
 PRIVATE_PREFIX: Final = "private-"
 UNKEYED_SUFFIX: Final = "-any"
 """It ends the name of a private series with readings of twins that have no GS1 key."""
+UNMEASURED_SUFFIX: Final = "-plain"
+"""It ends the name of one without readings of twins, which an erasure of readings can spare."""
 PRIVATE_KEY: Final = "twinledger:private"
 """It is true in an exported document that has events of a private series."""
 SOURCE_KEY: Final = "twinledger:source"
@@ -43,9 +46,12 @@ def is_log_series(name: str) -> bool:
     return name == PUBLIC_SERIES or name.startswith(PRIVATE_PREFIX)
 
 
-def has_unkeyed(log_id: str, series: str) -> bool:
-    """Returns whether a private series of a log may have readings of twins without a GS1 key."""
-    return any(each.endswith(UNKEYED_SUFFIX) for each in (*log_id.split(":")[2:], series))
+def may_have_readings(log_id: str, series: str, twin_id: str) -> bool:
+    """Returns whether, by its name, a private series of a log may have readings of a twin."""
+    names = (*log_id.split(":")[2:], series)
+    if any(each.endswith(UNMEASURED_SUFFIX) for each in names):
+        return False
+    return has_key(twin_id) or any(each.endswith(UNKEYED_SUFFIX) for each in names)
 
 
 def samples_of(event: Event) -> list[str]:

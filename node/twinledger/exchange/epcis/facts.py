@@ -158,12 +158,15 @@ def values_of(fact: Fact) -> dict[str, Any]:
     return values
 
 
-def changes_of(fact: Fact) -> dict[str, Any]:
-    """Returns the paths of a policy that a fact is about, with the values of its properties."""
-    changes = {f"reported/{path}": value for path, value in values_of(fact).items()}
-    if target := fact.get("target"):
-        changes[f"relationship/{fact.get('relationship')}/{target}"] = None
-    return changes
+def paths_of(fact: Fact) -> list[str]:
+    """Returns the paths of its twin's policy that a fact is about.
+
+    Packing a thing takes it out of another, so that counts as relating the thing itself.
+    """
+    paths = [f"reported/{path}" for path in values_of(fact)]
+    if (name := fact.get("relationship")) or fact.get("target"):
+        paths.append(f"relationship/{name}/{fact.get('target')}".removesuffix("/"))
+    return paths + [f"relationship/{CONTAINS}"] * bool(fact.get("parent"))
 
 
 def targets_of(facts: Iterable[Fact]) -> set[tuple[str, str]]:

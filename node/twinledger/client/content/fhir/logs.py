@@ -16,8 +16,8 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.content.fetching import Download
-from twinledger.client.content.holders import Holders
 from twinledger.client.content.staging import Source
+from twinledger.client.reading.holders import Holders
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.resources import RESOURCE_BYTES_MAX
 from twinledger.ledger.errors import Code, LedgerError

@@ -1,40 +1,32 @@
-"""Works out the properties and relationships that twins have after all their facts."""
+"""Plans the changes of properties and relationships that an import's events cause."""
 
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Container, Iterable
-from typing import Any, Final, NamedTuple, TypeAlias
+from collections.abc import AsyncIterator, Iterable
+from typing import Any, NamedTuple, TypeAlias
 
 from twinledger.client import operations
 from twinledger.client.content.private_paths import overlap
 from twinledger.client.importing.comparison import Comparison, Write, identity
 from twinledger.client.importing.epcis.log import Entry
+from twinledger.client.importing.epcis.outcomes import Outcomes
 from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
 from twinledger.client.importing.epcis.vouching import Vouching
 from twinledger.client.importing.findings import cause_and_detail
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
-from twinledger.client.reading.best_effort import some
 from twinledger.client.sending.packing import Cost
 from twinledger.exchange.epcis.facts import (
     CONTAINS,
     Fact,
     Link,
     facts_of,
-    in_order,
-    last_parent,
-    targets_of,
-    values_of,
 )
 from twinledger.exchange.records import Loss, Position, RelationshipEntry
-from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
-from twinledger.ledger.names import Section
 
 _ByTwin: TypeAlias = dict[str, dict[Fact, Position]]
-_Values: TypeAlias = list[tuple[Any, Fact]]
-_REPORTED: Final = Section.REPORTED
 
 
 class _Change(NamedTuple):
@@ -45,21 +37,6 @@ class _Change(NamedTuple):
     position: Position
 
 
-class _Outcome:
-    """The relationships that follow from some of each twin's facts."""
-
-    def __init__(self, facts: Callable[[Thing], Iterable[Fact]]) -> None:
-        self._facts = facts
-        self._targets: dict[str, set[tuple[str, str]]] = {}
-
-    def has(self, source: Thing, name: str, target: Thing) -> bool:
-        if source.id not in self._targets:
-            self._targets[source.id] = targets_of(self._facts(source))
-        is_exclusive = name == CONTAINS and not target.fact_obstacle
-        is_elsewhere = is_exclusive and last_parent(self._facts(target)) not in ("", source.id)
-        return (name, target.id) in self._targets[source.id] and not is_elsewhere
-
-
 class Effects:
     """The state that the events of one comparison change. Nothing else is touched.
 
@@ -68,6 +45,7 @@ class Effects:
         withdrawn: Likewise those of the events that the files declare wrong.
         begun: The relationships that the import stages.
         ended: Those that it removes.
+        outcomes: The state that follows from the facts.
         private_paths: The names of the private properties that the events state. They stay.
     """
 
@@ -84,16 +62,10 @@ class Effects:
         self.begun: set[Link] = set()
         self.ended: set[Link] = set()
         self.private_paths: dict[str, None] = {}
-        self._vouching, self._with_properties = vouching, with_properties
+        self.outcomes: Outcomes = Outcomes(self.stated, self.withdrawn, vouching)
+        self._with_properties = with_properties
         self._changes: list[_Change] = []
         self._present = Counter[str]()
-        self._passed_over: list[str] = []
-
-    def facts(self, thing: Thing) -> list[Fact]:
-        """Returns the facts that a twin has after the import."""
-        wrong = self.withdrawn.get(thing.id, {})
-        kept = (each for each in thing.recorded if each not in wrong)
-        return [*dict.fromkeys((*kept, *self.stated.get(thing.id, {})))]
 
     def links(self, things: Things) -> dict[Link, Position]:
         """Returns the relationships that the files may begin or end."""
@@ -103,7 +75,8 @@ class Effects:
                 continue
             facts = [*things[twin_id].recorded, *own]
             emptied = {it.get("relationship"): at for it, at in own.items() if not it.get("target")}
-            moved = next((at for it, at in own.items() if it.get("parent")), None)
+            moves = (it for it in own if it.get("parent") and it.get("action") != "DELETE")
+            moved = next((own[each] for each in moves), None)
             for fact in facts:
                 name, target = fact.get("relationship"), fact.get("target")
                 if name and target and (position := own.get(fact) or emptied.get(name)):
@@ -128,17 +101,14 @@ class Effects:
             for twin_id, own in self.stated.items()
             for fact in own
         }
-        by_all, by_files = _Outcome(self.facts), _Outcome(lambda it: self.stated.get(it.id, {}))
         for link, position in self.links(things).items():
             if link[0] not in things or link[2] not in things:
                 continue  # an event that is withdrawn creates no twin
             source, name, target = things[link[0]], link[1], things[link[2]]
-            holds = by_all.has(source, name, target)
-            # A recorded fact that did not take effect may be that of a writer without the right.
-            if link in stored:
-                holds = holds or (name == CONTAINS and by_files.has(source, name, target))
-            elif holds and link not in stated and not await self._is_restored(source, name, target):
-                continue
+            holds = await self.outcomes.holds(source, name, target, is_stored=link in stored)
+            is_declared = source.id in self.withdrawn or target.id in self.withdrawn
+            if holds and not (link in stored or link in stated or is_declared):
+                continue  # a person has ended it
             if holds != (link in stored) and (loss := await _obstacle(things, link, adds=holds)):
                 staging.add(Loss(loss))
             elif holds:
@@ -150,17 +120,6 @@ class Effects:
                 self._changes.append(
                     _Change(removal, "removed_relationships", 1, source.id, position)
                 )
-
-    async def _is_restored(self, source: Thing, name: str, target: Thing) -> bool:
-        """Returns whether a declaration brings back a relationship that only the ledger states."""
-        if source.id not in self.withdrawn and target.id not in self.withdrawn:
-            return False
-        doubted = await self._vouching.doubted(source)
-        writers = [who for it, who in doubted.items() if it.get("target") == target.id]
-        if writers and (name, target.id) not in targets_of({*self.facts(source)} - doubted.keys()):
-            self._passed_over.append(f"{name} of {twin_name(source.id)} (by {writers[0]})")
-            return False
-        return True
 
     async def new_values(self, things: Things, thing: Thing, staging: Staging) -> dict[str, Any]:
         """Returns the properties of a new twin. For an existing one, it notes the change."""
@@ -186,25 +145,12 @@ class Effects:
 
     async def _differences(self, thing: Thing) -> AsyncIterator[tuple[str, Any]]:
         """Yields the paths that get another value, or None."""
-        stated, undone = self.stated.get(thing.id, {}), _by_path(self.withdrawn.get(thing.id, {}))
-        facts = _by_path(in_order(self.facts(thing)))
-        doubted = await self._vouching.doubted(thing) if undone.keys() & facts.keys() else {}
         stored = thing.twin.reported if thing.twin else {}
         private = {each.path for each in thing.twin.contents} if thing.twin else ()
-        for path in _by_path(stated) | undone:
-            name, own = f"{path_name(path)} of {twin_name(thing.id)}", facts.get(path, [])
+        for path, value in (await self.outcomes.values(thing)).items():
             if any(overlap(f"reported/{path}", each) for each in private):
-                self.private_paths[name] = None
-                continue
-            valid = [it for it in own if it[1] in stated or it[1] not in doubted]
-            value = _value(thing, path, valid, undone.get(path, []), stated)
-            if (
-                path in undone
-                and own[-1:] != valid[-1:]
-                and identity(own[-1][0]) != identity(value)
-            ):
-                self._passed_over.append(f"{name} (by {doubted[own[-1][1]]})")
-            if identity(stored.get(path)) != identity(value):
+                self.private_paths[f"{path_name(path)} of {twin_name(thing.id)}"] = None
+            elif identity(stored.get(path)) != identity(value):
                 yield path, value
             else:
                 self._present["properties"] += value is not None
@@ -212,12 +158,7 @@ class Effects:
     def plan(self, comparison: Comparison) -> None:
         """Adds the changes of existing twins to a comparison."""
         comparison.present += self._present
-        if self._passed_over:
-            text = (
-                f"Not restored, since its writer may lack the right: {some(self._passed_over)}."
-                " If it is true, import the file that states it together with the declaration."
-            )
-            comparison.warnings.append(Finding("NOT_RESTORED", text))
+        comparison.warnings += self.outcomes.warnings
         if self.private_paths:
             comparison.losses["values of private properties"] += len(self.private_paths)
         for operation, kind, number, twin_id, position in self._changes:
@@ -229,33 +170,6 @@ class Effects:
             write = Write(operation.SerializeToString(), cost, kind, number, (twin_id,), position)
             is_removal = kind == "removed_relationships"  # it makes room for the new ones
             comparison.plan(comparison.firsts if is_removal else comparison.changes, write)
-
-
-def _by_path(facts: Iterable[Fact]) -> dict[str, _Values]:
-    by_path: dict[str, _Values] = {}
-    for fact in facts:
-        for path, value in values_of(fact).items():
-            by_path.setdefault(path, []).append((value, fact))
-    return by_path
-
-
-def _value(
-    thing: Thing, path: str, ordered: _Values, undone: _Values, stated: Container[Fact]
-) -> Any:
-    """Returns the value that a property is to have."""
-    properties = thing.twin.properties if thing.twin else ()
-    stored = next((it for it in properties if (it.section, it.path) == (_REPORTED, path)), None)
-    previous, last = stored.value if stored else None, ordered[-1] if ordered else (None, None)
-    given = {identity(value) for value, _ in (*ordered, *undone)}
-    if undone and (stored is None or identity(previous) in given):
-        return last[0]
-    # An import writes a property before its facts, so a younger one is a person's or a rule's.
-    facts_height = thing.fact_series.origin.height if thing.fact_series else 0
-    if stored and (identity(previous) not in given or stored.origin.height > facts_height):
-        is_new = last[1] in stated and last[1] not in thing.recorded
-        return last[0] if is_new else previous
-    # A recorded fact that did not take effect may be that of a writer without the right to it.
-    return [it for it, fact in ordered if fact in stated or identity(it) == identity(previous)][-1]
 
 
 def _by_twin(entries: Iterable[Entry], *, with_properties: bool) -> _ByTwin:

@@ -7,8 +7,7 @@ from itertools import count
 from typing import Any, Final, NamedTuple
 
 from twinledger.client.connection.warning import redirected, warn
-from twinledger.client.content.logged_events import logs
-from twinledger.client.event_logs import is_genuine, series_of
+from twinledger.client.event_logs import is_genuine, logs, series_of
 from twinledger.client.importing.lookups import existing_twins
 from twinledger.client.importing.standard import Client
 from twinledger.client.private_series.privacy import Privacy
@@ -22,6 +21,7 @@ from twinledger.exchange.epcis.event_log import (
     PRIVATE_PREFIX,
     PUBLIC_SERIES,
     UNKEYED_SUFFIX,
+    UNMEASURED_SUFFIX,
     events_in,
 )
 from twinledger.exchange.epcis.events import Event, digest_of
@@ -96,7 +96,10 @@ class Log:
     async def destination(
         self, client: Client, agreed: Consortium, privacy: Privacy, new: Sequence[Entry]
     ) -> tuple[tuple[str, str], list[Record]]:
-        """Returns the twin and series for new events, and the records that create that twin."""
+        """Returns the twin and series for new events, and the records that create that twin.
+
+        Private events must all have readings, or none of them.
+        """
         has_model = bool(agreed.rules.require_models) or any(
             each.model.startswith(CHECKED_PREFIX) for each in self.twins.values()
         )
@@ -106,6 +109,8 @@ class Log:
             name = PRIVATE_PREFIX + digest_of(terms)[:8]
             if not all(has_key(it) for each in new for it in each.sensed.twin_ids):
                 name += UNKEYED_SUFFIX
+            elif not new[0].sensed.twin_ids:
+                name += UNMEASURED_SUFFIX
             # A model names its series beforehand, so each list then gets a twin.
             first_id, series = (f"{first_id}:{name}", series) if has_model else (first_id, name)
         for twin in self.twins.values():

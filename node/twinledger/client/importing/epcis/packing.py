@@ -61,5 +61,5 @@ class Packing:
             and fact.get("action") != "OBSERVE"
             for twin_id in twin_ids
             if twin_id in self._things
-            for fact in self._effects.facts(self._things[twin_id])
+            for fact in self._effects.outcomes.facts(self._things[twin_id])
         )

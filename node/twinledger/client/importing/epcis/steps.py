@@ -6,6 +6,7 @@ interrupted has never logged an error declaration whose effects still stand.
 An acceptance may give the importer rights, so a second pass then follows, and has the offers.
 """
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
@@ -105,7 +106,8 @@ class _Events:
     async def stage(self) -> None:
         client, seconds = self._client, self._files.timeout_seconds
         state = await client.reads.consortium(seconds, allow_uncertified=False)
-        parties = Parties(self._choices.parties, [each.name for each in state.consortium.members])
+        members = [each.name for each in state.consortium.members]
+        parties = Parties(self._choices.parties, members)
         self.shipments = Shipments(self._member, parties, state.protocol_in_force, seconds)
         entries = self._distinct()
         await self._log.read(client, [each.event.time_us for each in entries])
@@ -115,7 +117,7 @@ class _Events:
         if any(each.event.step in STEPS for each in entries):
             await self.shipments.read(client)
         with_properties = self._choices.public or not self._choices.privacy.is_asked
-        vouching = Vouching(client, self._things)
+        vouching = Vouching(client, self._things, members)
         self._effects = Effects(self._live, self._wrong, vouching, with_properties=with_properties)
         self._readings, losses = readings_of(self._live)
         unfit = (property_groups(each.event)[1] for each in self._live)
@@ -184,16 +186,22 @@ class _Events:
             self._staging.add(Tally(Item.ENTRIES, Fate.PRESENT if is_logged else Fate.NEW))
             if is_logged:
                 self._samples.count_present(len(samples_of(event)))
-        if not (new := [it for it in entries if it.event.identity not in log.events]):
-            return
-        wanted = [((event.time_us, it), at) for at, event, _ in new for it in samples_of(event)]
-        key, records = await log.destination(self._client, agreed, privacy, new)
-        audience = "their readers" if privacy.is_asked else "every member"
-        text = f"the events become samples of {key[0]}, which {audience} can read"
-        for record in (Note(text), *records):
-            self._staging.add(record)
-        self._samples.add(key, wanted, log.samples.get(key, ()))
-        if any(log.was_erased(sample[0]) for sample, _ in wanted):
+        new = [each for each in entries if each.event.identity not in log.events]
+        groups = defaultdict[bool, list[Entry]](list)
+        for each in new:
+            groups[privacy.is_asked and not each.sensed.twin_ids].append(each)
+        staged: set[str] = set()
+        for own in groups.values():
+            key, records = await log.destination(self._client, agreed, privacy, own)
+            if key[0] not in staged:
+                staged.add(key[0])
+                audience = "their readers" if privacy.is_asked else "every member"
+                text = f"the events become samples of {key[0]}, which {audience} can read"
+                for record in (Note(text), *records):
+                    self._staging.add(record)
+            wanted = [((it.time_us, part), at) for at, it, _ in own for part in samples_of(it)]
+            self._samples.add(key, wanted, log.samples.get(key, ()))
+        if any(log.was_erased(each.event.time_us) for each in new):
             self._doubt = "private events of these times were erased, and may be among them"
             if privacy.is_asked:
                 warn([Finding("WAS_ERASED", f"{self._doubt}. Leave those out of the files.")])
@@ -223,6 +231,7 @@ class _Events:
         await things.read((), with_facts)
         ends = {end for source, _, target in effects.links(things) for end in (source, target)}
         await things.read(ends, ends)
+        await effects.outcomes.prepare(things)
         arriving = (it.twin_ids for it in self._live if self.shipments.comes_from_another(it.event))
         elsewhere = self.shipments.met.union(*arriving)
         for twin_id, thing in things.items():

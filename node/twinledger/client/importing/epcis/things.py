@@ -10,13 +10,12 @@ from twinledger.client.importing.lookups import ModelLibrary, existing_twins, wh
 from twinledger.client.importing.standard import Client
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.twins import Twin
-from twinledger.consortium.identities import IdentityRecord, identity_key
-from twinledger.exchange.epcis.facts import SERIES, Fact, changes_of, is_fact
+from twinledger.exchange.epcis.facts import SERIES, Fact, is_fact, paths_of
 from twinledger.exchange.epcis.identifiers import label_of
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.names import IdentityName, TwinId
+from twinledger.ledger.names import TwinId
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.records import Series
 from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
@@ -149,7 +148,8 @@ class Things(dict[str, Thing]):
 
     async def may_state(self, thing: Thing, fact: Fact) -> bool:
         """Returns whether this identity may make the change that a fact stands for."""
-        return not any([await self.is_denied(thing, each) for each in changes_of(fact)])
+        paths = () if fact.get("parent") else paths_of(fact)  # that changes the parents
+        return not any([await self.is_denied(thing, each) for each in paths])
 
     async def is_denied(self, thing: Thing, path: str) -> bool:
         """Returns whether a path of another member's twin is closed to this identity."""
@@ -166,9 +166,3 @@ class Things(dict[str, Thing]):
 def needed_for(path: str) -> Permission:
     """Returns the permission to change a path."""
     return Permission.RELATE if path.startswith("relationship/") else Permission.WRITE
-
-
-async def identity_record(client: Client, name: str) -> IdentityRecord:
-    """Returns the record of an identity that exists."""
-    raw = await client.reads.state_record(identity_key(IdentityName(name)))
-    return IdentityRecord.decode(IdentityName(name), raw or b"")

@@ -1,105 +1,198 @@
-"""Tells which recorded facts a declaration may bring into force.
+"""Tells which recorded facts may decide a twin's state.
 
 The right to record a twin's telemetry is enough to record a fact. The importer must not lend such
-a writer its own right to properties and relationships.
+a writer its own right to properties and relationships, neither to make a change nor to prevent one.
 """
 
 from collections import defaultdict
-from functools import partial
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import suppress
+from typing import Final
 
+import grpc
+
+from twinledger.client.connection.warning import redirected
+from twinledger.client.event_logs import identity_record
 from twinledger.client.importing.epcis.log import Log
-from twinledger.client.importing.epcis.things import Thing, Things, identity_record, needed_for
+from twinledger.client.importing.epcis.things import Thing, Things, needed_for
 from twinledger.client.importing.standard import Client
 from twinledger.client.plans.consequences.rule_rights import access_of
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.exchange.epcis.facts import SERIES, Fact, changes_of, facts_of, is_fact
+from twinledger.client.reading.custody import ENTRIES_MAX, read_custody
+from twinledger.client.reading.holders import Holders
+from twinledger.client.reading.twin_lists import for_each
+from twinledger.client.records.custody import Custody
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.exchange.epcis.facts import SERIES, Fact, facts_of, is_fact, paths_of
 from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.names import IdentityName, MemberName, member_of
+from twinledger.ledger.roles import Role
+from twinledger.twins.access import Access
+from twinledger.twins.records import Origin
+from twinledger.v1.twin_service_pb2 import GetTwinRequest
+
+_CHANGES_OF_RIGHTS: Final = ("put_access_rule", "delete_access_rule", "transfer_twin", "hand_over")
+
+
+class Writers:
+    """The origins of one twin's facts, and the rights of their writers.
+
+    Attributes:
+        origins: Those of its public facts. A private or pruned fact, or a correction's, has none.
+        doubted: The facts of which nothing shows that their writer had the right.
+        lacking: Those of them whose writer is known to lack it.
+    """
+
+    def __init__(self, facts: Iterable[Fact] = ()) -> None:
+        self.origins: dict[Fact, Origin] = {}
+        self.doubted: set[Fact] = {*facts}
+        self.lacking: set[Fact] = set()
+        self._access: Access | None = None
+        self._custody: Custody | None = None
+
+    def name(self, fact: Fact) -> str:
+        """Names the identity that recorded a fact."""
+        return self.origins[fact].authors[0] if fact in self.origins else "an unknown writer"
+
+    async def read(self, client: Client, twin_id: str) -> None:
+        """Ends the doubts that the twin's history and rights can end."""
+        with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED):
+            await self._follow(_history(client, twin_id))
+        own = client.writer.sender.signer().identity
+        self.doubted -= {it for it, origin in self.origins.items() if origin.authors[0] == own}
+        if not self.doubted:
+            return
+        with suppress_codes(Code.ACCESS_DENIED):
+            if not (policy := await client.reads.policy(twin_id, None)).partial:
+                self._access = access_of(policy, client.session.time.now_us)
+        if self._access is None:
+            return
+        with suppress_codes(Code.TWIN_NOT_FOUND, Code.PROTOCOL_TOO_OLD):
+            self._custody = await read_custody(client.reads, twin_id, ENTRIES_MAX)
+        public = self.doubted & self.origins.keys()
+        identities = {
+            it: await identity_record(client.reads, it) for it in {*map(self.name, public)}
+        }
+        self.lacking = {it for it in public if not self._may(identities[self.name(it)], it)}
+        self.doubted -= public - self.lacking
+
+    def takes_word_of(self, member: str, fact: Fact) -> bool:
+        """Returns whether the operators of a member may make the change of a fact."""
+        return self._may(IdentityRecord(IdentityName(f"{member}/any"), b"", Role.OPERATOR), fact)
+
+    def _may(self, writer: IdentityRecord, fact: Fact) -> bool:
+        """Applies today's rights, with the custodian of the fact's recording or else its time."""
+        if (now := self._access) is None:
+            return False
+        entries, origin = self._custody.entries if self._custody else (), self.origins.get(fact)
+        later = (
+            it
+            for it in entries
+            if (it.origin.height > origin.height if origin else it.since_us >= fact.time_us)
+        )
+        then = next((each.giver for each in later), now.custodian)
+        accesses = now, Access(now.owner, now.policy, now.time_us, MemberName(then))
+        return any(
+            all(access.decide(writer, needed_for(it), it).allowed for it in paths_of(fact))
+            for access in accesses
+        )
+
+    async def _follow(self, updates: AsyncIterator[TwinUpdate]) -> None:
+        """Notes the origins, and trusts the facts whose writer has shown its right or was a seller.
+
+        An import makes a change and then records its fact. That shows a right that has ended.
+        """
+        changed_us: dict[tuple[str, str], int] = {}
+        owner = ""
+        async for update in updates:
+            if update.kind in (None, *_CHANGES_OF_RIGHTS):
+                changed_us.clear()
+            if update.kind == "transfer_twin":
+                sellers = (it for it, at in self.origins.items() if _member(at) == owner)
+                self.doubted.difference_update(sellers)
+                owner = update.operation.transfer_twin.new_owner
+            if update.effect_id or not (update.kind and update.origin.authors):
+                continue
+            origin, author = update.origin, update.origin.authors[0]
+            owner = _member(origin) if update.kind == "create_twin" else owner
+            changed_us |= {(author, it): origin.block_time_us for it in _changed_paths(update)}
+            samples = update.samples.get(SERIES, ())
+            for fact in (Fact.of(us, value) for us, value in samples if is_fact(value)):
+                self.origins.setdefault(fact, origin)
+                times_us = (changed_us.get((author, it), 0) for it in paths_of(fact))
+                if all(origin.block_time_us - each < HOUR_US for each in times_us):
+                    self.doubted.discard(fact)
 
 
 class Vouching:
-    """The doubtful facts of twins, each read when first needed."""
+    """The writers of the twins of one comparison, each read when first needed."""
 
-    def __init__(self, client: Client, things: Things) -> None:
-        self._client, self._things = client, things
-        self._doubted: dict[str, dict[Fact, str]] = {}
+    def __init__(self, client: Client, things: Things, members: Sequence[str]) -> None:
+        self._client, self._things, self._members = client, things, members
+        self._writers: dict[str, Writers] = {}
 
-    async def doubted(self, thing: Thing) -> dict[Fact, str]:
-        """Returns each recorded fact whose writer may have lacked the right, with that writer."""
-        if thing.id not in self._doubted:
-            self._doubted[thing.id] = await self._examine(thing) if thing.recorded else {}
-        return self._doubted[thing.id]
+    def __getitem__(self, twin_id: str) -> Writers:
+        return self._writers[twin_id]
 
-    async def _examine(self, thing: Thing) -> dict[Fact, str]:
-        history = _History()
-        await history.read(self._client, thing.id)
-        by_writer, anonymous = defaultdict[str, list[Fact]](list), []
-        for fact in (it for it in thing.recorded if it.get("action") != "DELETE"):
-            if writer := history.writers.get(fact):
-                by_writer[writer].append(fact)
-            elif writer is None and not history.changes.issuperset(changes_of(fact).items()):
-                anonymous.append(fact)  # it is private, pruned, or a correction's
-        logged = await self._logged(thing, anonymous) if anonymous else set()
-        doubted = {it: "an unknown writer" for it in anonymous if it not in logged}
-        for writer, own in by_writer.items():
-            doubted |= dict.fromkeys(await self._beyond_rights(thing, writer, own), writer)
-        return doubted
+    async def read(self, things: Iterable[Thing]) -> None:
+        """Examines several twins together, which reads each log only once."""
+        new = {it.id: Writers(it.recorded) for it in things if it.id not in self._writers}
+        self._writers |= new
+        with_facts = [twin_id for twin_id, writers in new.items() if writers.doubted]
+        await for_each(with_facts, lambda it: new[it].read(self._client, it))
+        wanted = defaultdict[str, set[tuple[str, Fact]]](set)
+        for twin_id, writers in new.items():
+            twin = self._things[twin_id].twin
+            certain = {self._things.member, twin.owner if twin else ""}
+            for fact, member in ((it, each) for it in writers.doubted for each in self._members):
+                if member in certain or writers.takes_word_of(member, fact):
+                    wanted[member].add((twin_id, fact))
+        for member, own in wanted.items():
+            for twin_id, fact in own & await self._logged(member, [it.time_us for _, it in own]):
+                new[twin_id].doubted.discard(fact)
+                new[twin_id].lacking.discard(fact)
 
-    async def _beyond_rights(self, thing: Thing, writer: str, facts: list[Fact]) -> list[Fact]:
-        """Returns those of a writer's facts to which it has no right now, or none that shows."""
-        client = self._client
-        if writer == client.writer.sender.signer().identity:
-            return []
-        with suppress_codes(Code.ACCESS_DENIED):
-            if not (policy := await client.reads.policy(thing.id, None)).partial:
-                access = access_of(policy, client.session.time.now_us)
-                decide = partial(access.decide, await identity_record(client, writer))
-                return [
-                    fact
-                    for fact in facts
-                    if not all(decide(needed_for(it), it).allowed for it in changes_of(fact))
-                ]
-        return facts
-
-    async def _logged(self, thing: Thing, facts: list[Fact]) -> set[Fact]:
-        """Returns a twin's facts in the importer's log, at the times of some."""
-        log = Log(self._things.member)
-        with suppress_codes(Code.PRUNED):
-            await log.read(self._client, sorted(each.time_us for each in facts))
-        stated = (it for each in log.events.values() for it in facts_of(each, with_properties=True))
-        return {fact for twin_id, fact in stated if twin_id == thing.id}
+    async def _logged(self, member: str, times_us: list[int]) -> set[tuple[str, Fact]]:
+        """Returns the facts of a member's valid events of some times, as far as they are read."""
+        log = Log(member)
+        with suppress_codes(Code.PRUNED), redirected(lambda _: None):
+            await log.read(self._client, sorted(times_us))
+        void = {each.key for each in log.events.values() if each.is_declaration}
+        valid = (each for each in log.events.values() if each.key not in void)
+        return {it for each in valid for it in facts_of(each, with_properties=True)}
 
 
-class _History:
-    """One twin's updates, by one node's word: a proof would omit those that touch hidden twins.
+async def _history(client: Client, twin_id: str) -> AsyncIterator[TwinUpdate]:
+    """Yields a twin's updates by the word of the own member's node, or else proven.
 
-    Attributes:
-        changes: Each property and relationship that it ever had, as in `changes_of`.
-        writers: Who recorded each public fact. It is empty if that identity had last changed what
-            the fact is about, which shows that it had the right, as a former custodian did.
+    A proof omits each update whose transaction touches a hidden twin, such as another member's log.
     """
+    request, holders = twin_requests.history(twin_id, 0), Holders(client.session, client.reads)
+    waiting = GetTwinRequest(twin_id=twin_id, min_height=client.session.seen.height)
+    seconds = client.session.seconds(None)
+    for node in await holders.nodes((), None):
+        with suppress(grpc.RpcError):  # the proven read reports any lasting cause
+            await node.twins.GetTwin(waiting, timeout=seconds)
+            while True:
+                page = await node.twins.GetHistory(request, timeout=seconds)
+                for each in page.updates:
+                    yield TwinUpdate.from_message(each)
+                if not page.updates or page.updates[-1].version >= page.current_version:
+                    return
+                request.after_version = page.updates[-1].version
+    async for update in client.reads.history(request):
+        yield update
 
-    def __init__(self) -> None:
-        self.changes: set[tuple[str, object]] = set()
-        self.writers: dict[Fact, str] = {}
 
-    async def read(self, client: Client, twin_id: str) -> None:
-        last: dict[str, str] = {}
-        with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED):
-            async for it in PlainReads(client.session).history(twin_requests.history(twin_id, 0)):
-                if it.effect_id or not (it.kind and it.origin.authors):
-                    continue
-                author = it.origin.authors[0]
-                made = {f"{each.section.value}/{each.path}": each.value for each in it.changes}
-                if it.kind in ("relate", "unrelate"):
-                    link = getattr(it.operation, it.kind)
-                    made[f"relationship/{link.name}/{link.target_id}"] = None
-                last |= dict.fromkeys(made, author)
-                self.changes.update(
-                    each for each in made.items() if isinstance(each[1], str | int | float | None)
-                )
-                for time_us, value in it.samples.get(SERIES, ()):
-                    if is_fact(value):
-                        fact = Fact.of(time_us, value)
-                        is_shown = all(last.get(each) == author for each in changes_of(fact))
-                        self.writers.setdefault(fact, "" if is_shown else author)
+def _member(origin: Origin) -> str:
+    return member_of(origin.authors[0])
+
+
+def _changed_paths(update: TwinUpdate) -> list[str]:
+    """Returns the paths that an update changes, as `paths_of` has them."""
+    if update.kind in ("relate", "unrelate"):
+        link = getattr(update.operation, update.kind)
+        return [f"relationship/{link.name}", f"relationship/{link.name}/{link.target_id}"]
+    return [f"{each.section.value}/{each.path}" for each in update.changes]

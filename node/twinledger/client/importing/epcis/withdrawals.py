@@ -6,14 +6,19 @@ from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.client.connection.warning import redirected, warn
-from twinledger.client.content.logged_events import logs
 from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
-from twinledger.client.event_logs import LogReader, is_genuine, series_of
+from twinledger.client.event_logs import (
+    LogReader,
+    is_genuine,
+    logs,
+    members_with_hidden_logs,
+    series_of,
+)
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.epcis.log import read_samples
 from twinledger.client.importing.epcis.samples import Readings, Sample
-from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things, identity_record
+from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.standard import Client
 from twinledger.client.reading.best_effort import some
@@ -28,9 +33,7 @@ from twinledger.inputs.fitting import Slot
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
-from twinledger.ledger.names import member_of
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.access import READ_ALL
 from twinledger.twins.series.corrections import SampleChange
 
 READING_REASON: Final = "A reading of the wrong EPCIS event "
@@ -182,9 +185,9 @@ async def _upheld(
 
 
 async def _logged(client: Client, reader: LogReader, member: str) -> AsyncIterator[Event]:
-    own, importer = await logs(client.reads, member), client.writer.sender.signer().identity
-    if not own and member != member_of(importer):  # it has none, or they are hidden
-        reader.lacking["hidden"] += (await identity_record(client, importer)).role not in READ_ALL
+    own = await logs(client.reads, member)
+    hidden = await members_with_hidden_logs(client.session, client.reads, [member], own)
+    reader.lacking["hidden"] += len(hidden)
     for log in filter(is_genuine, own):
         for series in series_of(log):
             async for event in reader.events(log, series):

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 from twinledger.client.connection.failures import NO_ANSWER
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.content.holders import Holders, Patience
+from twinledger.client.reading.holders import Holders, Patience
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.private.collections import is_holder

@@ -1,0 +1,98 @@
+"""An event holds its readings, so no erasure or removal of a reader may overlook the logs."""
+
+import re
+import warnings
+
+import pytest
+
+from tests.support.exchange.epcis import document, event, export, measuring, new_box
+from twinledger import testing
+from twinledger.client import Code, LedgerError, LedgerWarning, Permission
+
+pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+
+FOR_POLAR = {"readers": ["member:polar"]}
+
+
+@pytest.fixture
+def site():
+    with testing.TestLedger(["maker", "polar"], protocol=3) as made:
+        yield made
+
+
+def log_series(refusal, command):
+    """Returns the series of the maker's log that a refusal names."""
+    return re.search(rf"twin {command} epcis:maker (private-[\w-]+)", str(refusal.value))[1]
+
+
+def strictly():
+    return warnings.catch_warnings(action="error", category=LedgerWarning)
+
+
+def test_a_reader_is_removed_from_the_log_first_and_then_has_no_reading(site, tmp_path):
+    (box, box_id), maker = new_box(), site.client()
+    plain = event(7, epcList=[box])
+    maker.imports.load(document(tmp_path, measuring(6, box, {5: 5.0}), plain), **FOR_POLAR)
+    with pytest.raises(LedgerError, match="would keep them") as refusal:
+        maker.content.unshare(box_id, "temperature", ["member:polar"])
+    maker.content.unshare("epcis:maker", log_series(refusal, "unshare"), ["member:polar"])
+    with strictly():
+        maker.content.unshare(box_id, "temperature", ["member:polar"])
+    assert export(site.client("polar/admin"), tmp_path / "rest.json")[0] == [plain]
+    later = document(tmp_path, measuring(8, box, {7: 6.0}))
+    with pytest.raises(LedgerError, match="member:polar may not read temperature"):
+        maker.imports.load(later, **FOR_POLAR)
+    maker.imports.load(later, readers=["member:maker"])
+
+
+def test_an_erasure_takes_the_log_along_and_only_the_other_events_come_back(site, tmp_path):
+    (box, box_id), (other, other_id), maker = new_box(), new_box(), site.client()
+    rest = [measuring(6, other, {5: 7.0}), event(7, epcList=[box])]
+    maker.imports.load(document(tmp_path, measuring(6, box, {5: 5.0}), *rest), **FOR_POLAR)
+    with pytest.raises(LedgerError, match="would keep them") as refusal:
+        maker.content.erase(box_id, everything=True)
+    export(maker, saved := tmp_path / "saved.json")
+    maker.content.erase("epcis:maker", series := log_series(refusal, "erase"))
+    with strictly():
+        maker.content.erase(box_id, everything=True)
+    assert export(maker, tmp_path / "plain.json")[0] == rest[1:]
+    with pytest.raises(LedgerError, match="were erased"):
+        maker.imports.load(document(tmp_path, event(6, epcList=[box])))
+    maker.content.share("epcis:maker", series, ["member:polar"], make_private=True)
+    made = maker.imports.plan(saved, skip_refused=True, **FOR_POLAR)
+    assert [each.code for each in made.refusals] == [Code.SERIES_ERASED]
+    assert "WAS_ERASED" in {each.code for each in made.warnings}
+    maker.imports.run(made)
+    assert export(maker, tmp_path / "rest.json")[0] == rest
+    assert maker.twins.samples(other_id, "temperature").values == [7.0]
+
+
+def test_a_log_without_the_readings_stops_nothing(site, tmp_path):
+    (box, box_id), maker = new_box(), site.client()
+    maker.imports.load(document(tmp_path, measuring(6, box, {5: 5.0})), **FOR_POLAR)
+    maker.twins.create("pump")
+    for twin_id in (box_id, "pump"):
+        maker.twins.record(twin_id, {"flow": [(1_772_427_600_000_000, 1.0)]}, **FOR_POLAR)
+        with strictly():
+            maker.content.erase(twin_id, "flow")
+    maker.twins.create("fan")
+    path = document(tmp_path, measuring(6, "urn:twinledger:twin:fan", {5: 5.0}))
+    maker.imports.load(path, **FOR_POLAR)
+    with pytest.raises(LedgerError, match="would keep them") as refusal:
+        maker.content.erase("fan", "temperature")
+    assert log_series(refusal, "erase").endswith("-any")
+
+
+@pytest.mark.parametrize(
+    ("by", "text"), [("maker/admin", "Ask it to run"), ("maker/dock", "not be read: epcis:polar")]
+)
+def test_another_members_log_stops_no_erasure_and_is_named(site, tmp_path, by, text):
+    (box, box_id), maker = new_box(), site.client()
+    site.admit("maker/dock")
+    maker.twins.create(box_id)
+    maker.access.grant(box_id, "member:polar", [Permission.WRITE])
+    path = document(tmp_path, measuring(6, box, {5: 5.0}))
+    site.client("polar/admin").imports.load(path, readers=["member:maker"])
+    with pytest.warns(LedgerWarning, match=text):
+        site.client(by).content.erase(box_id, "temperature")
+    assert export(maker, tmp_path / "rest.json") == ([], {"erased_readings", "eventless_twins"})
