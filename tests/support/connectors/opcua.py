@@ -5,6 +5,7 @@ import hashlib
 import json
 import threading
 import time
+import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
@@ -22,11 +23,12 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from tests.support.nodes.single_node import free_address
 from twinledger.cli.root import root
 from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.connectors import Problem
+from twinledger.connectors import Problem, read_status
 from twinledger.connectors.opcua import running
 from twinledger.connectors.opcua.settings import load
 
 GATEWAY = "clinic/gateway"
+OPEN = 'security = "none"'
 NAMESPACE = "urn:plant;1"
 START = datetime(2026, 3, 1, tzinfo=UTC)
 START_US = int(START.timestamp()) * 10**6
@@ -176,3 +178,25 @@ def connector(config: Path, site) -> Iterator[list[Problem]]:
         yield problems
         assert not task.done(), task.exception()
         run(cancel_and_wait(task))
+
+
+def values(site, twin, series):
+    with warnings.catch_warnings(action="ignore"):
+        return [*site.client().twins.samples(twin, series).values]
+
+
+def until_settled(config, count):
+    def is_settled():
+        status = read_status(config.with_name("outbox.sqlite"))
+        return status.accepted >= count and not status.waiting
+
+    until(is_settled)
+
+
+def delete_outbox(folder):
+    for file in folder.glob("outbox.sqlite*"):
+        file.unlink()
+
+
+def make_public(config):
+    config.write_text(config.read_text().replace('readers = ["member:insurer"]', ""))

@@ -14,6 +14,7 @@ from typing import Final
 from asyncua import ua
 from asyncua.ua.status_codes import StatusCodes
 
+from twinledger.client import Value
 from twinledger.connectors import Kind, Reading
 from twinledger.connectors.opcua.intake import Intake
 from twinledger.connectors.opcua.session import Fault, Session
@@ -78,6 +79,8 @@ class _Stretch:
         self._stored_us = self.reached_us
         """A request may begin before this time, for the sake of other variables."""
         self._seen_us, self._idle_pages, self._has_ended = 0, 0, False
+        self._tie_us, self._ties = 0, list[Value]()
+        """The time of the last value that it has seen, and all values with that time."""
 
     def take(self, result: ua.HistoryReadResult) -> bool:
         """Adds a page to the intake, and returns whether another one must be read."""
@@ -90,7 +93,7 @@ class _Stretch:
         self._idle_pages = 0 if self._seen_us > seen_us else self._idle_pages + 1
         # asyncua's server cuts a full page off without a continuation point.
         has_more = bool(self.point) or len(values) >= PAGE_VALUES
-        return has_more and not self._has_ended and self._idle_pages < _IDLE_PAGES_MAX
+        return has_more and self._seen_us <= self.end_us and self._idle_pages < _IDLE_PAGES_MAX
 
     def _take(self, change: Change) -> None:
         if change.status in _NO_VALUE or not change.time_us:
@@ -101,6 +104,8 @@ class _Stretch:
         ):
             if abs(change.time_us - edge_us) < _MILLISECOND_US:  # the same value, rounded
                 change = change._replace(time_us=edge_us)
+        if isinstance(change.outcome, Reading) and self._stored_us <= change.time_us <= self.end_us:
+            self._check_tie(change.time_us, change.outcome.value)
         if change.time_us >= self.end_us:
             self._has_ended |= change.status not in _HOLE
         elif change.status in _HOLE:
@@ -110,6 +115,20 @@ class _Stretch:
             self._intake.add(self.variable, change, "history")
         elif self.reached_us == self._stored_us:
             self._doubt = None
+
+    def _check_tie(self, time_us: int, value: Value) -> None:
+        """Notes a gap if values share a time, and one of them would pass for a stored one."""
+        if time_us != self._tie_us:
+            self._tie_us, self._ties = time_us, []
+        if self._ties:
+            is_edge = time_us in (self._stored_us, self.end_us)
+            is_lost = value != self._ties[-1] and (is_edge or value in self._ties)
+        else:
+            is_stored = time_us == self._stored_us == self.variable.latest_us
+            is_lost = is_stored and self.variable.is_latest(value) is False
+        if is_lost:
+            self._intake.note_gap(self.variable, range(time_us - 1, time_us + 1), Cause.CLOCK)
+        self._ties.append(value)
 
     def _reach(self, time_us: int) -> None:
         if time_us <= self.reached_us:

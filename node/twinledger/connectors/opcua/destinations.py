@@ -77,7 +77,8 @@ class Destination:
         if values:
             time_us = max(at_us for at_us, _ in values)
             last = [value for at_us, value in values if at_us == time_us]
-            variable.resume_from(time_us, lambda value: self._as_stored(value) in last)
+            # The twin may have got its model after that value.
+            variable.resume_from(time_us, lambda it: it in last or self._as_stored(it) in last)
         for each in twin.opened if twin else ():
             if each.error and each.path == f"{Section.REPORTED}/{UNITS}{variable.name}":
                 if each.error.code in _PASSING:

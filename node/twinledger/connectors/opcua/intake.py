@@ -6,9 +6,11 @@ first stores the history from the variable's position up to that value, and then
 later than the position. Positions are stored with the readings, so a crash changes none of this.
 """
 
+import os
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import astuple
 from typing import Final, TypeAlias
 
 from asyncua.ua.status_codes import StatusCodes
@@ -19,6 +21,7 @@ from twinledger.connectors.mapping.clocks import JUMP_US
 from twinledger.connectors.opcua.values import Change
 from twinledger.connectors.opcua.variables import Cause, Phase, Variable
 from twinledger.connectors.problems import OTHERS
+from twinledger.connectors.readings import Row
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
@@ -32,6 +35,19 @@ _QUIET_SECONDS: Final = 60.0
 _VARIABLES: Final = "the variables"
 _UNCERTAIN: Final = 1
 """The first two bits of a status code."""
+
+
+class _UniqueRow(Row):
+    @property
+    def digest(self) -> bytes:
+        return os.urandom(16)
+
+
+class _Recurrence(Reading):
+    """A change under a stuck time. The outbox must keep it, even if it has had that value."""
+
+    def row(self) -> Row:
+        return _UniqueRow(*super().row())
 
 
 class Intake:
@@ -53,6 +69,13 @@ class Intake:
         self._recovered: dict[Variable, float] = {}
         """Since when their values are good again, by the monotonic clock."""
         self.now_us = platform.now_us()
+
+    async def note_start(self, variables: Iterable[Variable]) -> None:
+        """Stores when new variables were first wanted, so that no wait for them goes unnoticed."""
+        marks: dict[str, Value] = {}
+        for variable in variables:
+            marks |= variable.start(self.now_us)
+        await self._outbox.put(marks=marks)
 
     async def store(self, changes: Changes, backfill: Backfill) -> None:
         """Stores what a subscription has reported, after the values that are missing before it."""
@@ -98,7 +121,7 @@ class Intake:
             )
             return False
         if _has_doubtful_time(variable, change):
-            times = variable.latest_us, min(time_us, variable.known_us)
+            times = variable.latest_us or variable.known_us, min(time_us, variable.known_us)
             self.note_gap(variable, range(min(times) - 1, max(times) + 1), Cause.CLOCK)
         return is_later and variable.phase is Phase.BEHIND
 
@@ -115,8 +138,11 @@ class Intake:
         else:
             if variable.gaps:  # their history would bring this value again
                 variable.close_gaps(time_us, Cause.CLOCK)
+            if time_us == variable.latest_us and variable.is_latest(reading.value) is False:
+                change = change._replace(outcome=_Recurrence(*astuple(reading)))
             self.add(variable, change, "live")
         variable.phase, variable.stored_unit = Phase.LIVE, variable.unit
+        variable.server_us = change.server_us
         variable.checked_us = min(variable.checked_us or time_us, time_us)
         self._changed.add(variable)
 
@@ -160,7 +186,7 @@ class Intake:
             self._problems.report(_VARIABLES, LedgerError(Code.CLOCK_WENT_BACK, detail))
         self._note_recovery(variable)
         variable.note_value(change.outcome.value)
-        variable.latest_us = change.time_us
+        variable.is_stuck, variable.latest_us = change.time_us == variable.latest_us, change.time_us
         if variable.highest_us < change.time_us <= self.now_us + SAMPLE_LEAD_US_MAX:
             variable.highest_us = change.time_us
         self._readings.append(change.outcome)
@@ -196,7 +222,7 @@ class Intake:
         for variable in self._changed:
             marks |= variable.take_marks()
         readings, self._readings, self._changed = self._readings, [], set()
-        if marks:
+        if marks or readings:
             await self._outbox.put(readings, marks)
 
     def _note_recovery(self, variable: Variable) -> None:
@@ -217,10 +243,16 @@ class Intake:
 
 def _has_doubtful_time(variable: Variable, change: Change) -> bool:
     """The history cannot tell which values of a period that came twice are stored."""
-    if not (isinstance(change.outcome, Reading) and variable.latest_us):
-        return False
+    if variable.is_stuck or not isinstance(change.outcome, Reading):
+        return variable.is_stuck
+    # A server's time from the subscription on may be only that of its first look.
+    was_updated = change.follows_overflow or (
+        0 < variable.server_us < change.server_us < variable.subscribed_us
+    )
+    if not variable.latest_us:
+        return was_updated and change.time_us <= variable.known_us
     if change.time_us == variable.latest_us:
-        return variable.is_latest(change.outcome.value) is False
+        return was_updated or variable.is_latest(change.outcome.value) is False
     return change.time_us <= variable.known_us or variable.latest_us < variable.highest_us
 
 

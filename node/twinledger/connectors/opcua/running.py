@@ -27,7 +27,6 @@ from twinledger.connectors.opcua.subscription import Subscription
 from twinledger.connectors.opcua.variables import Variable, erased_digests
 from twinledger.connectors.private_table import Series
 from twinledger.connectors.problems import OTHERS
-from twinledger.files import platform
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
@@ -106,14 +105,16 @@ class _Connector:
         """The variables that the subscription lacks."""
         self._accepted_units: dict[Variable, str] = {}
         self._asking: asyncio.Task[None] | None = None
-        self._waiting_since_us = 0
-        """When the ledger first failed to give positions."""
+        self._fresh = {it for it in self._variables if not (it.has_position or it.started_us)}
+        """The variables of a first start, until the first attempt to subscribe has ended."""
         self._is_subscribed, self._pause_seconds = False, _PAUSE_SECONDS_MIN
 
     async def run(self) -> NoReturn:
+        await self._intake.note_start(self._fresh)
         try:
             while True:
                 await self._connect()
+                self._fresh.clear()
                 await asyncio.sleep(self._pause_seconds)
         finally:
             await cancel_and_wait(*filter(None, [self._asking]))
@@ -178,6 +179,9 @@ class _Connector:
         waiting = {each for each in unready if not self._is_ready(each)}
         refused |= {each: unit_error(each) for each in waiting if each.has_position}
         ready = [each for each in variables if each not in refused and each not in waiting]
+        for variable in {*ready} - self._fresh:
+            variable.count_wait(subscription.lead_us)
+        self._fresh.clear()
         refused |= await subscription.add(ready)
         for variable in self._absent:
             if variable not in refused:
@@ -195,18 +199,16 @@ class _Connector:
         return variable.has_position and has_fitting_unit
 
     async def _ask_ledger(self, variables: Sequence[Variable]) -> None:
-        asked_us, new = platform.now_us(), list[Destination]()
+        new = list[Destination]()
         try:
             async with ledger_of(self._settings, self._identity) as ledger:
                 for each in await look_up(ledger, variables):
                     if each.takes_unit():
                         self._accepted_units[each.variable] = each.variable.unit
                     if not each.variable.has_position:
-                        each.variable.bad_us = self._waiting_since_us  # the wait is an outage
                         new.append(each)
                 await resume(ledger, new)
         except LedgerError as error:
-            self._waiting_since_us = self._waiting_since_us or asked_us
             if not all(each.has_position for each in variables):
                 detail = f"they begin when the ledger has said what it has ({error.summary})"
                 step = "If this lasts, check the nodes. The wait counts as an outage."
@@ -214,7 +216,6 @@ class _Connector:
                     _UNPLACED, LedgerError(Code.READINGS_DELAYED, detail, next_step=step)
                 )
         else:
-            self._waiting_since_us = 0
             self._problems.resolve(_UNPLACED, Code.READINGS_DELAYED)
         placed = (each for each in new if each.variable.has_position)
         if unseen := [it.variable.subject for it in placed if it.is_hidden or not it.twin]:

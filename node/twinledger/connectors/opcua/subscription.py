@@ -15,7 +15,7 @@ from asyncua.ua.attribute_ids import AttributeIds
 from twinledger.connectors.opcua.session import Session, batches, unavailable
 from twinledger.connectors.opcua.settings import ServerSection
 from twinledger.connectors.opcua.units import read_units
-from twinledger.connectors.opcua.values import Change, change_of, status_name
+from twinledger.connectors.opcua.values import Change, change_of, microseconds_of, status_name
 from twinledger.connectors.opcua.variables import Phase, Variable, is_same_unit
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
@@ -37,11 +37,15 @@ class Subscription:
 
     Attributes:
         complete_us: The changes up to this time of this machine's clock have been received.
+        lead_us: How far the server's clock is ahead of this machine's, at least.
     """
 
     def __init__(
-        self, session: Session, server: ServerSection, created: ua.CreateSubscriptionResult
+        self, session: Session, server: ServerSection, response: ua.CreateSubscriptionResponse
     ) -> None:
+        created, now_us = response.Parameters, platform.now_us()
+        stated_us = microseconds_of(response.ResponseHeader.Timestamp)
+        self.lead_us = stated_us - now_us if stated_us else session.lead_us
         self._session, self._server, self._id = session, server, created.SubscriptionId
         self._late_seconds = 2 * created.RevisedPublishingInterval / 1000
         self._handles: list[Variable] = []
@@ -64,8 +68,7 @@ class Subscription:
             MaxNotificationsPerPublish=_MESSAGE_CHANGES_MAX,
             PublishingEnabled=True,
         )
-        response = await session.call(request, ua.CreateSubscriptionResponse)
-        return cls(session, server, response.Parameters)
+        return cls(session, server, await session.call(request, ua.CreateSubscriptionResponse))
 
     async def give_units(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
         """Prepares variables for `add`, and returns those that cannot be."""
@@ -105,10 +108,12 @@ class Subscription:
         request.Parameters.SubscriptionId = self._id
         request.Parameters.TimestampsToReturn = ua.TimestampsToReturn.Both
         request.Parameters.ItemsToCreate = [*map(self._item, variables)]
+        asked_us = platform.now_us() + self.lead_us
         results = await self._session.results(
             request, ua.CreateMonitoredItemsResponse, len(variables)
         )
         for variable, result in zip(variables, results, strict=True):
+            variable.subscribed_us = asked_us
             variable.queue_size = result.RevisedQueueSize or self._server.queue_size
             if 0 < (interval_ms := result.RevisedSamplingInterval) < math.inf:
                 self._sampling_us = max(self._sampling_us, int(1000 * interval_ms))

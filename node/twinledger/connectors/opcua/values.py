@@ -52,6 +52,7 @@ class Change(NamedTuple):
     Attributes:
         time_us: Its source time, or else the server's, or else that of its arrival.
         has_source_time: Whether it is the first of these.
+        server_us: When the server got it, or last knew it to be right; 0 if it does not say.
         status: Its status code, without the flags.
         follows_overflow: Whether the server has dropped values just before it.
         outcome: The reading, or the reason why there is none. That never quotes the value.
@@ -59,6 +60,7 @@ class Change(NamedTuple):
 
     time_us: int
     has_source_time: bool
+    server_us: int
     status: int
     follows_overflow: bool
     outcome: Reading | LedgerError
@@ -77,7 +79,8 @@ def datetime_of(time_us: int) -> datetime:
 def change_of(variable: Variable, data: ua.DataValue, arrival_us: int) -> Change:
     """Reads one value of a subscription or of the history."""
     source_us = microseconds_of(data.SourceTimestamp)
-    time_us = source_us or microseconds_of(data.ServerTimestamp) or arrival_us
+    server_us = microseconds_of(data.ServerTimestamp) or 0
+    time_us = source_us or server_us or arrival_us
     status = data.StatusCode.value if data.StatusCode is not None else 0
     outcome: Reading | LedgerError
     if status & _NOT_GOOD:
@@ -85,7 +88,7 @@ def change_of(variable: Variable, data: ua.DataValue, arrival_us: int) -> Change
     else:
         outcome = _reading(variable, time_us, data.Value or ua.Variant())
     overflows = status & _OVERFLOW == _OVERFLOW
-    return Change(time_us, bool(source_us), status & _MEANING, overflows, outcome)
+    return Change(time_us, bool(source_us), server_us, status & _MEANING, overflows, outcome)
 
 
 def status_name(status: int) -> str:

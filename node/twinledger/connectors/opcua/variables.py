@@ -2,7 +2,9 @@
 
 These are marks of the outbox, stored in one step with the readings that change them:
 
-    opcua/at/SUBJECT     [latest, highest, bad, watched, unit, checked], as in `Variable`
+    opcua/start/SUBJECT  the time of the first start, until there is a position
+    opcua/at/SUBJECT     [latest, highest, bad, watched, unit, checked, server, is_stuck], as in
+                         `Variable`; the last two may be missing
     opcua/gaps/SUBJECT   a list of [after, before, cause, noticed, watched], as in `Gap`
     opcua/value/SUBJECT  [latest, digest of that value], since a source's time may be stuck
 
@@ -26,6 +28,9 @@ from twinledger.ledger.canonical import decode
 
 GAPS_MAX: Final = 32
 """How many gaps of one variable are kept apart. Then the two oldest become one."""
+_DELIVERY_US: Final = 60 * 10**6
+"""How long a value that only the ledger knows may have taken to reach the server."""
+_START: Final = "opcua/start/"
 _POSITION: Final = "opcua/at/"
 _GAPS: Final = "opcua/gaps/"
 _VALUE: Final = "opcua/value/"
@@ -82,8 +87,13 @@ class Variable:
         watched_us: By this machine's clock, no change was missed up to then, except in `gaps`.
         stored_unit: The unit of the stored values.
         checked_us: The values up to this time are surely in that unit; 0 if it is not known.
+        server_us: The server's time of the value at `latest_us`, or a later one; 0 if unknown.
+        is_stuck: Whether the value that was stored last has the time of the one before it.
+        started_us: The time of the first start, by this machine's clock; 0 once it has a position
+            in the outbox.
         has_position: Whether the outbox or the ledger has said what is stored.
         unit: The unit of the values that come now.
+        subscribed_us: When its subscription was made, by the server's clock.
         queue_size: How many values the server keeps for it between two of its messages.
     """
 
@@ -95,10 +105,12 @@ class Variable:
         self.twin, self.name, self.label = row.twin, row.name, f"variable {mapping.node}"
         position = mark(_POSITION + self.subject)
         self.has_position = position is not None
-        stored: tuple[int, int, int, int, str, int] = position or (0, 0, 0, 0, "", 0)
+        self.started_us: int = mark(_START + self.subject) or 0
+        stored: tuple[int, int, int, int, str, int, int, bool]
+        stored = (*(position or (0, 0, 0, 0, "", 0)), 0, False)[:8]
         self.latest_us, self.highest_us, self.bad_us, self.watched_us = stored[:4]
-        self.stored_unit, self.checked_us = stored[4:]
-        self.phase, self.unit, self.queue_size = Phase.BEHIND, "", 1
+        self.stored_unit, self.checked_us, self.server_us, self.is_stuck = stored[4:]
+        self.phase, self.unit, self.subscribed_us, self.queue_size = Phase.BEHIND, "", 0, 1
         self.gaps = [Gap(self.kind, *row[1:3], *it) for it in mark(_GAPS + self.subject) or ()]
         self._stored_gaps = [*self.gaps]
         self._value: Value = None
@@ -118,10 +130,21 @@ class Variable:
         """Whether its values come in another unit than the stored ones did."""
         return bool(self.stored_unit) and not is_same_unit(self.unit, self.stored_unit)
 
+    def start(self, now_us: int) -> dict[str, Value]:
+        """Notes its first start, and returns the mark for that."""
+        self.started_us = now_us
+        return {_START + self.subject: now_us}
+
+    def count_wait(self, lead_us: int) -> None:
+        """Makes the time since its first start an outage. `lead_us` is the server's clock's."""
+        if self.started_us and not self.latest_us:
+            self.bad_us = self.started_us + min(lead_us, 0)
+            self.server_us = self.started_us + lead_us
+
     def resume_from(self, time_us: int, is_on_ledger: Callable[[Value], bool]) -> None:
         """Takes the ledger's latest value, which a function recognises, for the last stored one."""
         self.latest_us = self.highest_us = time_us
-        self._is_on_ledger = is_on_ledger
+        self.server_us, self._is_on_ledger = time_us + _DELIVERY_US, is_on_ledger
 
     def is_latest(self, value: Value) -> bool | None:
         """Returns whether this is the value at `latest_us`; None if that is not known."""
@@ -134,12 +157,11 @@ class Variable:
     def is_repeat(self, time_us: int, value: Value, *, has_source_time: bool) -> bool:
         """Returns whether a value from the subscription is stored already, or may be."""
         if self.phase is Phase.LIVE:
-            return time_us == self.latest_us and value == self._value
+            return time_us == self.latest_us and bool(self.is_latest(value))
         if not self.has_other_unit:
             if not has_source_time and self.is_latest(value):
                 return True
-            # The ledger's value may differ for another reason, such as a new model.
-            if time_us == self.latest_us and not self._is_on_ledger:
+            if time_us == self.latest_us:
                 return self.is_latest(value) is not False
         return bool(self.latest_us) and time_us <= self.known_us
 
@@ -185,8 +207,10 @@ class Variable:
     def take_marks(self) -> dict[str, Value]:
         """Returns the marks to store with its latest readings."""
         times = self.latest_us, self.highest_us, self.bad_us, self.watched_us
-        position: Value = [*times, self.stored_unit, self.checked_us]
+        position: Value = [*times, self.stored_unit, self.checked_us, self.server_us, self.is_stuck]
         marks = {_POSITION + self.subject: position}
+        if self.started_us:
+            marks[_START + self.subject], self.started_us = None, 0
         if self._needs_digest:
             marks[_VALUE + self.subject] = [self.latest_us, _digest_of(self._value)]
             self._needs_digest = False

@@ -16,12 +16,17 @@ from asyncua.server.uaprocessor import UaProcessor
 
 from tests.support.connectors.opcua import (
     GATEWAY,
+    OPEN,
     START_US,
     command,
     connector,
+    delete_outbox,
+    make_public,
     node_text,
     settings_file,
     until,
+    until_settled,
+    values,
 )
 from tests.support.nodes.single_node import free_address
 from twinledger.client import Code, LedgerError, Permission, operations
@@ -32,7 +37,6 @@ from twinledger.connectors.opcua.settings import ServerSection, load
 from twinledger.connectors.opcua.subscription import Subscription
 from twinledger.connectors.opcua.variables import Variable, read_gaps
 
-OPEN = 'security = "none"'
 UNECE = "http://www.opcfoundation.org/UA/units/un/cefact"
 FAHRENHEIT = ua.EUInformation(UNECE, int.from_bytes(b"FAH"), ua.LocalizedText("Grad F"))
 CELSIUS = ua.EUInformation(UNECE, int.from_bytes(b"CEL"), ua.LocalizedText("Grad C"))
@@ -50,19 +54,6 @@ MODEL = {
         for it in ("heat", "odd")
     ],
 }
-
-
-def values(site, twin, series):
-    with warnings.catch_warnings(action="ignore"):
-        return [*site.client().twins.samples(twin, series).values]
-
-
-def until_settled(config, count):
-    def is_settled():
-        status = read_status(config.with_name("outbox.sqlite"))
-        return status.accepted >= count and not status.waiting
-
-    until(is_settled)
 
 
 def test_a_proposal_runs_as_it_is_and_records_every_usable_type(site, plc, tmp_path):
@@ -204,11 +195,6 @@ def test_an_outage_is_filled_from_the_history_or_stays_known_as_a_gap(
     assert f"none of {name}" in command("status", config).output
 
 
-def delete_outbox(folder):
-    for file in folder.glob("outbox.sqlite*"):
-        file.unlink()
-
-
 def set_unit(plc, node, unit):
     plc.run(plc.run(node.get_child("0:EngineeringUnits")).write_value(unit))
 
@@ -234,10 +220,6 @@ def test_a_new_outbox_goes_on_from_the_values_that_the_ledger_has(site, plc, tmp
     assert read_status(tmp_path / "outbox.sqlite").accepted == 2
     if kind != "property":
         assert [values(site, name, each) for each in ("still", "flow")] == [[0], [0, 1, 2]]
-
-
-def make_public(config):
-    config.write_text(config.read_text().replace('readers = ["member:insurer"]', ""))
 
 
 @pytest.mark.parametrize("is_public", [False, True])
@@ -287,6 +269,23 @@ def test_a_new_outbox_knows_a_converted_value_without_a_source_time(
     assert values(site, name, "heat") == [7 if is_corrected else 20.5, 100]
 
 
+def test_a_new_outbox_knows_a_value_from_before_the_twin_had_a_model(site, plc, tmp_path):
+    machine, name = plc.machine()
+    site.client().twins.create(name)
+    heat = plc.variable(machine, "heat", 68.0, unit=FAHRENHEIT)
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "heat")
+    with connector(config, site):
+        until_settled(config, 1)
+    site.client().models.add(MODEL)
+    with warnings.catch_warnings(action="ignore"):
+        site.client().twins.migrate(name, MODEL["@id"])
+    delete_outbox(tmp_path)
+    with connector(config, site):
+        plc.set(heat, 212.0)
+        until(lambda: 100 in values(site, name, "heat"))
+    assert values(site, name, "heat") == [68, 100]
+
+
 def test_a_new_outbox_warns_if_the_twin_is_hidden_from_it(site, plc, tmp_path, caplog):
     machine, name = plc.machine()
     site.client().twins.create(name)
@@ -319,27 +318,31 @@ def test_a_unit_is_as_private_as_its_series(site, plc, tmp_path, readers):
     assert (len(twin.reported), len(twin.properties)) == (17, 0 if readers else 17)
 
 
-def test_a_new_variable_waits_for_the_ledger_and_then_gets_its_history(
-    site, plc, tmp_path, monkeypatch
-):
-    async def down(*_):
-        raise LedgerError(Code.NO_LEADER)
-
+def test_a_private_unit_reaches_only_those_who_are_named_for_it(site, plc, tmp_path):
     machine, name = plc.machine()
-    site.client().twins.create(name)
-    flow = plc.variable(machine, "flow", history=100)
-    config = settings_file(tmp_path, site, plc.address, OPEN, name, "flow")
-    look_up = running.look_up
-    monkeypatch.setattr(running, "_RETRY_SECONDS", 0)
-    monkeypatch.setattr(running, "look_up", down)
+    heat = plc.variable(machine, "heat", 32.0, unit=FAHRENHEIT)
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "heat")
+    config.write_text(config.read_text().replace("member:insurer", "member:clinic"))
+    site.identity("clinic").save(key := tmp_path / "admin.key")
+    command("opcua", config, "--create-twins", key)
+    with connector(config, site):
+        until_settled(config, 1)
+    content, insurer = site.client().content, site.client("insurer").twins
+    site.client().access.grant(name, "member:insurer", [Permission.READ])
+    content.share(name, "heat", ["member:insurer"])
+    assert insurer.get(name).reported == {}
+    assert [it.path for it in insurer.get(name).opened if it.error] == ["reported/units/heat"]
+    content.share(name, "units/heat", ["member:insurer"])
+    until(lambda: insurer.get(name).reported == {"units/heat": "degreeFahrenheit"})
+
+    content.erase(name, "heat")
+    content.share(name, "heat", ["member:insurer"])
+    set_unit(plc, heat, CELSIUS)
+    delete_outbox(tmp_path)
     with connector(config, site) as problems:
-        assert [each.code for each in problems] == [Code.READINGS_DELAYED]
-        for number in (1.0, 2.0):
-            plc.run(flow.write_value(ua.DataValue(number, SourceTimestamp=datetime.now(UTC))))
-        plc.until_historized(flow, 2.0)
-        monkeypatch.setattr(running, "look_up", look_up)
-        until_settled(config, 2)
-    assert values(site, name, "flow") == [1, 2]
+        assert "is in degreeFahrenheit" in problems[0].message
+    content.erase(name, everything=True)
+    assert site.client().twins.get(name).reported == {}
 
 
 def test_a_twin_without_a_model_keeps_its_unit_and_takes_no_other(site, plc, tmp_path):

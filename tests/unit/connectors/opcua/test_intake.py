@@ -1,7 +1,9 @@
 """Each value is stored once, and every stretch that may lack some is filled or noted."""
 
 import random
+from collections import Counter
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 from asyncua import ua
@@ -10,8 +12,8 @@ from tests.support.connectors.opcua_history import OVERFLOW, Recorder, Server, a
 from twinledger.client import Code, LedgerError
 from twinledger.connectors.opcua import backfill
 from twinledger.connectors.opcua.session import unavailable
-from twinledger.connectors.opcua.values import datetime_of
-from twinledger.connectors.opcua.variables import GAPS_MAX
+from twinledger.connectors.opcua.values import datetime_of, microseconds_of
+from twinledger.connectors.opcua.variables import GAPS_MAX, Phase
 
 
 @pytest.fixture
@@ -39,8 +41,18 @@ def test_the_first_value_of_a_subscription_is_not_stored_again(recorder):
         ([1, 2, value(3, "BadDataLost"), 7, 9], [1, 2, 7, 9], [(2, 7)]),
         ([1, value(3, "BadSensorFailure"), 7, 9], [1, 7, 9], []),
         ([value(1, "BadBoundNotFound"), 7, 9], [1, 7, 9], [(1, 7)]),
+        ([value(1, number=4.0), 7, 9], [1, 7, 9], [(1, 1)]),
     ],
-    ids=["whole", "begins late", "ends early", "empty", "hole", "bad value", "no bound"],
+    ids=[
+        "whole",
+        "begins late",
+        "ends early",
+        "empty",
+        "hole",
+        "bad value",
+        "no bound",
+        "replaced",
+    ],
 )
 def test_a_history_is_believed_only_as_far_as_it_reaches(recorder, history, values, gaps):
     recorder.receive(9, server=Server(*history))
@@ -196,6 +208,12 @@ def test_a_history_that_failed_for_a_passing_reason_is_read_later(recorder):
     assert recorder.gaps() == [(3, 6, "SERVER_DOWN")]
 
 
+def test_a_page_of_an_open_gap_is_stored_even_if_it_brings_no_later_time(recorder):
+    recorder.receive(9, server=busy())
+    recorder.retry(Server(1, 2, 3, *(value(3, number=it) for it in (4.0, 5.0, 6.0)), 9))
+    assert (recorder.values(), recorder.gaps()) == ([1, 9, 2, 3, 4, 5, 6], [])
+
+
 def test_an_open_gap_is_not_filled_with_values_that_came_live_after_all(recorder):
     recorder.receive(9, 4, server=busy())
     recorder.retry(Server(*range(10)))
@@ -276,6 +294,70 @@ def test_a_change_is_not_lost_at_a_restart_if_the_source_time_is_stuck(recorder)
         recorder.receive(*(value(1, number=each) for each in number))
         recorder.restart()
     assert (recorder.values(), recorder.gaps()) == ([1, 2, 3], [(1, 1, "CLOCK")])
+
+
+def test_an_outage_is_a_gap_while_the_source_time_is_known_to_be_stuck(recorder):
+    recorder.receive(1, value(1, number=2.0))
+    recorder.restart()
+    recorder.receive(value(1, number=2.0), 5)
+    recorder.restart()
+    recorder.receive(5)
+    assert (recorder.values(), recorder.gaps()) == ([1, 2, 5], [(1, 1, "CLOCK")])
+
+
+@pytest.mark.parametrize(("second", "gaps"), [(2, []), (5, [(1, 1, "CLOCK")]), (9, [])])
+def test_only_a_server_time_within_the_outage_shows_that_a_value_came(second, gaps):
+    recorder = Recorder()
+    for server_second in 2, second:
+        recorder.restart()
+        recorder.variables[0].subscribed_us = at(8)
+        recorder.receive(replace(value(1), ServerTimestamp=datetime_of(at(server_second))))
+    assert (recorder.values(), recorder.gaps()) == ([1], gaps)
+
+
+def test_a_position_with_six_fields_is_read(recorder):
+    recorder.marks = {"opcua/at/sample flow of pump": [at(1), at(1), 0, 0, "", 0]}
+    recorder.restart()
+    recorder.receive(1, 2, only="flow")
+    assert (recorder.values(), recorder.gaps()) == ([1, 2], [])
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_with_a_coarse_clock_each_value_is_stored_once_or_lies_in_a_gap(recorder, seed):
+    chance, made, sent, second = random.Random(seed), [value(1)], 1, 1
+    recorder.receive(replace(value(1), ServerTimestamp=datetime_of(at(1000))))
+    for last in [False] * 7 + [True]:
+        for _ in range(chance.randrange(1, 8)):
+            second += chance.random() < 0.7
+            made.append(value(second, number=(made[-1].Value.Value + chance.choice([1, 2])) % 3))
+        oldest = datetime_of(at(second - chance.choice([0, 3, 99, 99])))
+        server = Server(*(it for it in made if it.SourceTimestamp >= oldest))
+
+        def fail_sometimes(_parameters, server=server, last=last):
+            server.is_up = last or chance.random() < 0.9
+            return chance.random() < 0.2 and ua.StatusCodes.BadTimeout
+
+        server.refusal = fail_sometimes
+        if recorder.variables[0].phase is Phase.BEHIND or chance.random() < 0.5:
+            recorder.restart()
+            sent = len(made) - 1
+        for variable in recorder.variables:
+            variable.subscribed_us = at(10**4)
+        stamp = datetime_of(at(1000 + len(made)))
+        try:
+            recorder.receive(
+                *(replace(it, ServerTimestamp=stamp) for it in made[sent:]), server=server
+            )
+            recorder.retry(server)
+        except LedgerError:
+            recorder.restart()
+        sent = len(made)
+    rows = {it.row().digest: it for it in recorder.readings if it.name == "heat"}  # as an outbox
+    stored = Counter((it.time, it.value) for it in rows.values())
+    produced = Counter((microseconds_of(it.SourceTimestamp), it.Value.Value) for it in made)
+    assert not stored - produced
+    for time_us, _ in produced - stored:
+        assert any(it.after_us <= time_us <= it.before_us for it in recorder.variables[1].gaps)
 
 
 def test_a_history_that_keeps_only_milliseconds_doubles_nothing():
