@@ -179,6 +179,69 @@ def test_an_element_stays_as_long_as_the_design_of_another_firm_has_it(model, le
     assert "ifc/removed" not in ledger.twins.get(model.id("first floor")).reported
 
 
+def test_an_operator_removes_no_element_since_a_hidden_design_may_have_it(
+    command, model, ledger, layout
+):
+    command("identity", "add", operator := f"{layout.members[0]}/drafter", "--role", "operator")
+    ledger.imports.load(model("deck.ifc", walls(*"abcd"), upstairs="d"))
+    other = f"{layout.members[1]}/admin"
+    command("import", model("vents.ifc", walls("x", "y"), upstairs="y"), "-y", "--as", other)
+    model("deck.ifc", walls(*"abc", width=300))
+    text = command("import", "deck.ifc", "-y", "--as", operator, "--on-conflict", "write").stdout
+    assert "3 changed, 0 removed, 2 kept" in text
+    assert "2 elements that deck.ifc lacks cannot be marked as removed" in text
+    assert links(ledger, model.id("first floor")) == {("isPartOf", model.id("project"))}
+    assert "nothing to record" in command("import", "deck.ifc", "-y", "--as", operator).stdout
+    (revision,) = ledger.imports.plan("deck.ifc").revisions
+    assert (names_of(revision.removed), names_of(revision.kept)) == (["d"], ["first floor"])
+
+
+def test_a_design_keeps_its_hold_on_an_element_that_its_operator_cannot_see(
+    command, model, ledger, layout
+):
+    firm = layout.members[1]
+    command("identity", "add", f"{firm}/fitter", "--role", "operator")
+    ledger.imports.load(model("core.ifc", walls(*"abcd"), upstairs="d"))
+    command("import", model("taps.ifc", walls(*"xy"), upstairs="y"), "-y", "--as", f"{firm}/admin")
+    options = "-y", "--design", "taps", "--skip-refused", "--as", f"{firm}/fitter"
+    command("import", model("taps.ifc", walls(*"xy", width=300), upstairs="y"), *options)
+    assert ledger.twins.get(model.id("x")).reported["ifc/sets/Wall/Width"] == 300
+    (revision,) = ledger.imports.plan(model("core.ifc", walls(*"abc"))).revisions
+    assert names_of(revision.removed) == ["d"]
+
+
+def test_an_import_that_stopped_at_hidden_elements_does_not_take_the_place_of_their_design(
+    command, model, ledger, layout
+):
+    command("identity", "add", operator := f"{layout.members[1]}/clerk", "--role", "operator")
+    ledger.imports.load(model("inn.ifc", walls(*"abc")))
+    revised = model("inn_v2.ifc", walls(*"ab"))
+    assert "TWIN_EXISTS" in command("import", revised, "-y", "--as", operator).stderr
+    assert ledger.imports.plan(revised).revisions[0].name == "inn"
+
+
+def test_a_plan_removes_no_element_that_another_design_has_gained_since(
+    model, ledger, monkeypatch, tmp_path
+):
+    ledger.imports.load(model("roof.ifc", walls(*"abcd"), upstairs="d"))
+    plan = ledger.imports.plan(model("roof.ifc", walls(*"abc")))
+    with monkeypatch.context() as elsewhere:
+        elsewhere.setenv("XDG_STATE_HOME", str(tmp_path))
+        ledger.imports.load(model("gutters.ifc", walls("x", "y"), upstairs="y"))
+    assert ledger.imports.run(plan).recorded.removed_twins == 1
+
+
+@pytest.mark.parametrize("is_one_import", [True, False])
+def test_an_element_that_passes_to_another_design_leaves_its_former_storey(
+    model, ledger, is_one_import
+):
+    ledger.imports.load(model("old.ifc", walls(*"abcd"), upstairs="cd"))
+    files = [model("annex.ifc", walls(*"wxyzd")), model("old.ifc", walls(*"abc"), upstairs="c")]
+    for each in [files] if is_one_import else [files[:1], files[1:], files[:1]]:
+        ledger.imports.run(ledger.imports.plan(*each))
+    assert links(ledger, model.id("d")) == {("isContainedIn", model.id("ground floor"))}
+
+
 def turtle(file, name, namespace, *lines):
     brick = "@prefix b: <https://brickschema.org/schema/Brick#> ."
     return file(f"@prefix : <{namespace}> .", brick, *lines, name=name)
@@ -195,6 +258,28 @@ def test_turtle_removes_nothing_unasked_since_it_may_be_cut_short(file, ledger):
             ledger.imports.load(write(*PLANT[:count]))
     assert ledger.imports.load(write(*PLANT, ":Fan a b:Pump .")).recorded.properties == 2
     assert ledger.imports.load(write(*PLANT), on_conflict="write").recorded.removed_twins == 1
+
+
+def test_a_value_that_leaves_a_list_is_a_removal_and_one_that_joins_it_is_none(file, ledger):
+    write = partial(turtle, file, "tags.ttl", "urn:acme:tags#", *PLANT)
+    lines = ":T b:ref [ b:id 1 ] .", ":T b:ref [ b:id 2 ] .", ":T b:tag 1 .", ":T b:tag 2 ."
+    ledger.imports.load(write(lines[0]))
+    ledger.imports.load(write(*lines))
+    with pytest.raises(LedgerError, match="lacks 1 value of"):
+        ledger.imports.load(write(*lines[:3]))
+
+
+def test_turtle_asks_before_it_gives_up_a_shared_entity_and_asks_only_once(
+    command, file, ledger, layout
+):
+    write = partial(turtle, file, "yard.ttl", "urn:acme:yard#", *PLANT)
+    ledger.imports.load(write(fan := ":Fan a b:Fan ."))
+    theirs = partial(turtle, file, "power.ttl", "urn:acme:yard#", ":M a b:Meter .", ":N a b:M .")
+    options = "-y", "--design", "power", "--as", f"{layout.members[1]}/admin"
+    command("import", theirs(fan), *options)
+    assert "lacks 1 element of" in command("import", theirs(), *options).stderr
+    ledger.imports.load(write())
+    assert ledger.imports.load(write(":Pump a b:Pump .")).recorded.twins == 1
 
 
 def test_two_buildings_in_one_placeholder_namespace_are_kept_apart(file, ledger):

@@ -64,7 +64,7 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
     default=OnConflict.STOP.value,
     show_default=True,
     help="For another value at the same time or path: stop, skip it, or write it. Writing replaces"
-    " a property, and adds a second sample.",
+    " a property, and adds a second sample. It also confirms a doubtful revision of a building.",
 )
 @click.option("--correct", is_flag=True, help="Correct the samples whose time has another value.")
 @click.option("--reason", default="", metavar="TEXT", help="With --correct: why.")

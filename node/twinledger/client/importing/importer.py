@@ -150,7 +150,7 @@ class Importer:
             return False
         if await self.session.linearize(self.timeout_seconds) == work.height:
             return False
-        if work.request.standard:
+        if work.request.standard or work.comparison.new["removed_twins"]:
             return True  # it has read more than these twins
         if any(twin_id in known for twin_id, _ in work.request.staging.private):
             return True  # a segment changes no twin's version

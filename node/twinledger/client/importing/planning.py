@@ -14,7 +14,7 @@ from twinledger.client.connection.warning import redirected
 from twinledger.client.importing.answers import answers_for
 from twinledger.client.importing.comparison import Comparison, Write, label_advice
 from twinledger.client.importing.designs.attachment import Attachment, plan_attachment
-from twinledger.client.importing.designs.revision import Revisions
+from twinledger.client.importing.designs.steps import Revisions
 from twinledger.client.importing.graph.relationships import RelationshipComparison
 from twinledger.client.importing.graph.twins import TwinComparison, bare_entry
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins

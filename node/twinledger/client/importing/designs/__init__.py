@@ -6,6 +6,7 @@ removed and not retired, since a retirement is final and the next revision may h
 stays while another design has it.
 
 Read in this order: ``index`` (the design's twin), ``choosing`` (which design a file revises),
-``revision`` (what changes), ``links`` (its relationships), ``doubts`` (whether the file may be
-old or incomplete) and ``attachment`` (the file itself).
+``ownership`` (which elements it may change), ``links`` (their relationships), ``revision`` (the
+outcome and its writes), ``summary`` (that in words), ``doubts`` (whether the file may be old or
+incomplete), ``attachment`` (the file itself) and ``steps`` (the calls of the planner).
 """

@@ -11,7 +11,8 @@ from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.designs.revision import Revision, author_of, role_of
+from twinledger.client.importing.designs.ownership import author_of, role_of
+from twinledger.client.importing.designs.revision import Revision
 from twinledger.client.importing.plan import Choices
 from twinledger.client.importing.standard import Client
 from twinledger.inputs.findings import Finding

@@ -92,11 +92,7 @@ async def choose_design(
     await look_up(ids := [each for each in dict.fromkeys(ids) if _is_design_id(each)])
     twins = (it for it in map(existing.get, ids) if isinstance(it, Twin) and it.model == LABEL)
     known = sorted(map(DesignIndex.of, twins), key=lambda it: -likeness(it.elements, file.elements))
-    if asked:
-        design = _named(file, asked, new, known)
-    else:
-        same = (it for it in known if it.digests[-1:] == (file.version.digest,))
-        design = next(same, None) or _recognised(file, new, known)
+    design = _named(file, asked, new, known) if asked else _recognised(file, new, known, owners)
     if design.twin and design.twin.partial:
         detail = f"a revision needs the right to read all of {design.id}"
         raise LedgerError(Code.ACCESS_DENIED, detail)
@@ -114,12 +110,21 @@ def _named(file: DesignFile, asked: str, new: DesignIndex, known: list[DesignInd
     return design
 
 
-def _recognised(file: DesignFile, new: DesignIndex, known: list[DesignIndex]) -> DesignIndex:
+def _recognised(
+    file: DesignFile, new: DesignIndex, known: list[DesignIndex], owners: Collection[str]
+) -> DesignIndex:
     def is_namesake(design: DesignIndex) -> bool:
         return _plain(new.name) in (_plain(design.name), _plain(_stem(design.file)))
 
+    def rank(design: DesignIndex) -> tuple[bool, bool, bool]:
+        # An import that stopped before its first element leaves a design, perhaps a needless one.
+        is_begun = design.id in owners or bool(design.shared)
+        return is_begun, design.digests[-1:] == (file.version.digest,), is_namesake(design)
+
     leaves = file.elements.difference(target for _, _, target in file.links) or file.elements
-    for design in sorted(known, key=is_namesake, reverse=True):
+    for design in sorted(known, key=rank, reverse=True):
+        if design.digests[-1:] == (file.version.digest,):
+            return design
         kept, shared = (len(design.elements & each) for each in (file.elements, leaves))
         is_same = design.id == new.id or kept == design.size == len(file.elements)
         is_most = 2 * kept > design.size and shared > 0

@@ -3,26 +3,23 @@
 from typing import Final
 
 from twinledger.client.importing.comparison import Comparison
-from twinledger.client.importing.design_revisions import DesignRevision
 from twinledger.client.importing.designs.choosing import DesignFile
 from twinledger.client.importing.designs.index import DesignIndex, design_path, removed_path
+from twinledger.client.importing.designs.revision import Revision
+from twinledger.client.importing.graph.creations import paths_above
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.plan import OnConflict
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 
+_NO_END: Final = "Turtle has no last line to show that a file was not cut short"
 _WRITE: Final = "add --on-conflict write. Nothing was recorded."
 
 
-def stop_if_doubtful(
-    comparison: Comparison,
-    file: DesignFile,
-    design: DesignIndex,
-    summary: DesignRevision,
-    removed_links: int,
-) -> None:
+def stop_if_doubtful(comparison: Comparison, revision: Revision) -> None:
     """Makes the plan stop, unless the user has chosen to write in spite of conflicts."""
+    file, design = revision.file, revision.design
     if comparison.on_conflict is OnConflict.WRITE:
         return
     if reason := _why_older(file, design):
@@ -30,12 +27,16 @@ def stop_if_doubtful(
     else:
         if not (reason := _why_incomplete(comparison, file)):
             return
-        counts = {"element": len(summary.removed + summary.kept), "relationship": removed_links}
-        counts["value"] = sum(_lost_values(comparison, file, it.id) for it in summary.changed)
+        # Without a shared element in the index, the design that owns it would remove it.
+        dropped = design.shared - revision.shared - revision.own
+        elements = dropped.union(revision.removed, revision.heirs)
+        counts = {"element": len(elements), "relationship": len(revision.links.removed)}
+        changed = revision.own & comparison.differences.keys()
+        counts["value"] = sum(_lost_values(comparison, file, each) for each in changed)
         if not (lost := [plural(count, noun) for noun, count in counts.items() if count]):
             return
         reason = f"lacks {', '.join(lost)} of the design {design.name}, and {reason}"
-        step = f"Check the file. If the removals are meant, {_WRITE}"
+        step = f"If the file is complete and the removals are meant, {_WRITE}"
     comparison.stop = LedgerError(
         Code.IMPORT_CONFLICT,
         printable(f"{file.design.file} {reason}"),
@@ -57,11 +58,22 @@ def _why_incomplete(comparison: Comparison, file: DesignFile) -> str:
     refusals = comparison.staging.spool.refusals()
     if any(each.position.file == file.design.file for each in refusals):
         return "they may be in what is refused"
-    return "Turtle does not show whether it was cut short" if file.design.top == "brick" else ""
+    return _NO_END if file.design.top == "brick" else ""
 
 
 def _lost_values(comparison: Comparison, file: DesignFile, twin_id: str) -> int:
+    """Counts the stored values that an element no longer has, also those that leave a list."""
     twin, top = whole(comparison.existing.get(twin_id)), file.design.top
-    paths = {it for it in (twin.reported if twin else ()) if it.partition("/")[0] in (top, "name")}
-    stated = (each.reported for each in comparison.staging.twins[twin_id])
-    return len(paths.difference([design_path(top), removed_path(top)], *stated))
+    entries, marks = comparison.staging.twins[twin_id], (design_path(top), removed_path(top))
+    stated = {path: _size(value) for each in entries for path, value in each.reported.items()}
+    return sum(
+        max(_size(value) - stated.get(path, 0), 0)
+        for path, value in (twin.reported if twin else {}).items()
+        if path.partition("/")[0] in (top, "name")
+        and path not in marks
+        and stated.keys().isdisjoint(paths_above(path))  # else it has become a part of a list
+    )
+
+
+def _size(value: object) -> int:
+    return len(value) if type(value) is list else 1

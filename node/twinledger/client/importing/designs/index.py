@@ -63,6 +63,8 @@ class DesignIndex:
         file: That file's name.
         digests: Those of its last files; the latest comes last.
         exported: The time that the latest file states, if any.
+        shared: The elements of other designs that the latest file has.
+        member: The owner of its twin.
     """
 
     id: str
@@ -74,6 +76,8 @@ class DesignIndex:
     file: str = ""
     digests: tuple[str, ...] = ()
     exported: str = ""
+    shared: frozenset[str] = frozenset()
+    member: str = ""
 
     @classmethod
     def new(cls, name: str, elements: Collection[str]) -> Self:
@@ -95,6 +99,8 @@ class DesignIndex:
             str(values.get("file", "")),
             tuple(str(values.get(_DIGESTS, "")).split()),
             str(values.get("exported", "")),
+            _words(twin, _SHARED),
+            twin.owner,
         )
 
     def heading(self, file: str, size: int, version: Version) -> operations.Operation:
@@ -126,11 +132,6 @@ class DesignIndex:
 def id_prefix(name: str) -> str:
     """Returns how the ids of the designs with this name begin."""
     return f"{PREFIX}{re.sub(r'[^A-Za-z0-9_]+', '-', name)[:40].strip('-')}-"
-
-
-def shared_elements(design: Twin) -> frozenset[str]:
-    """Returns the elements of other designs that a design's latest file has."""
-    return _words(design, _SHARED)
 
 
 async def design_ids(reads: Reads, prefix: str = PREFIX) -> list[str]:

@@ -12,7 +12,7 @@ from itertools import count
 from typing import Final, NamedTuple
 
 from twinledger.client.importing.designs.choosing import Link
-from twinledger.client.importing.designs.index import digest
+from twinledger.client.importing.designs.index import DesignIndex, digest
 from twinledger.client.importing.lookups import whole
 from twinledger.client.records.twins import TwinSummary
 
@@ -44,7 +44,7 @@ class Links:
         self.added: defaultdict[Group, list[Link]] = defaultdict(list)
         self.groups: dict[str, Group] = {}
         in_groups = {
-            (it[0], it[1], it[2].rpartition("-")[0]): it[2] for it in stored if is_group(it)
+            (it[0], it[1], it[2].rpartition("-")[0]): it[2] for it in stored if _is_group(it)
         }
         for link in wanted:
             source, name, target = link
@@ -79,8 +79,12 @@ class Links:
                 self.targets[link], self.groups[group_id] = group_id, group
 
 
-def is_group(link: Link) -> bool:
-    """Returns whether a stored relationship leads to a group."""
+def is_stated_by(design: DesignIndex, link: Link) -> bool:
+    """Returns whether a design may have made it. People's have other names or other targets."""
+    return link[1] in design.relationships and (link[2] in design.elements or _is_group(link))
+
+
+def _is_group(link: Link) -> bool:
     return bool(_GROUP_ID.fullmatch(link[2]))
 
 
