@@ -1,21 +1,17 @@
 """No erasure, removal of a reader, retention or move leaves a copy in the stored resources."""
 
-import gzip
-import warnings
-
 import pytest
 
 from tests.support.cli.commands import invoke
 from tests.support.exchange.fhir import NINE, code, identifier, observation, patient, write_ndjson
-from tests.support.exchange.fhir_clinic import Clinic
+from tests.support.exchange.fhir_clinic import Clinic, erasure_warnings, every_version
 from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError, LedgerWarning, Permission, Role
-from twinledger.client.content import logged_events
 from twinledger.client.content.fhir import logs
 from twinledger.client.content.fhir.dossiers import Dossier
 from twinledger.client.content.fhir.register import Register
 from twinledger.client.correcting.corrector import SeriesCorrector
-from twinledger.client.importing.fhir import steps
+from twinledger.client.importing.fhir.leftovers import Destroyer
 
 INSURER = ["member:insurer"]
 MISFILED = observation(note=[{"text": "accession 99"}])
@@ -25,21 +21,6 @@ MOVED = observation(of="Patient/p2", status="corrected")
 def device(version, of):
     meta = {"versionId": str(version)}
     return {"resourceType": "Device", "id": "d1", "meta": meta, "patient": of}
-
-
-def every_version(ledger, twin_id):
-    """Returns the text of all versions of a twin's files that a holder still serves."""
-    twin, text = ledger.twins.get(twin_id), b""
-    for content in (each for each in twin.contents if each.path.startswith("file/")):
-        for number in range(1, content.number + 1):
-            try:
-                text += gzip.decompress(
-                    b"".join(ledger.content.stream(twin_id, content.path[5:], number=number))
-                )
-            except LedgerError as error:
-                if error.code not in (Code.CONTENT_NOT_FOUND, Code.CONTENT_ERASED):
-                    raise
-    return text.decode()
 
 
 def test_a_part_of_the_results_or_details_is_neither_erased_nor_unshared_nor_expires(clinic):
@@ -92,13 +73,6 @@ def test_a_patient_is_erased_only_once_no_device_has_that_patient(site, clinic, 
         clinic.ledger.content.erase(twins["p1"].id, everything=True)
 
 
-def erasure_warnings(ledger, twin_id, name=""):
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        ledger.content.erase(twin_id, name, everything=not name)
-    return [str(each.message) for each in caught]
-
-
 @pytest.mark.parametrize("order", [("p1", "p2"), *only_full([("p2", "p1")])])
 def test_the_erasure_of_a_merged_patient_names_the_other_record_while_it_is_there(clinic, order):
     link = [{"other": {"reference": "Patient/p1"}, "type": "replaced-by"}]
@@ -121,8 +95,9 @@ def test_an_erasure_names_the_twin_whose_observation_refers_to_the_patient(clini
     clinic.load(observation("o2", of=of, **{key: [{"identifier": identifier("7")[0]}]}))
     clinic.load(patient(identifier=identifier("7")), observation())
     twins = clinic.twins()
-    (text,) = erasure_warnings(clinic.ledger, twins["p1"].id, name)
-    assert f"twin erase {twins[of.removeprefix('Patient/')].id} results" in text
+    other = twins[of.removeprefix("Patient/")]
+    with pytest.raises(LedgerError, match=f"twin erase {other.id} results"):
+        clinic.ledger.content.erase(twins["p1"].id, name, everything=not name)
 
 
 def test_an_erasure_names_the_twin_whose_extension_refers_to_the_patient(clinic):
@@ -131,8 +106,8 @@ def test_an_erasure_names_the_twin_whose_extension_refers_to_the_patient(clinic)
     extensions = [{"url": "urn:example:family", "extension": [inner]}, odd]
     clinic.load(patient(), observation("o2", of="Patient/p2", extension=extensions))
     twins = clinic.twins()
-    (text,) = erasure_warnings(clinic.ledger, twins["p1"].id)
-    assert f"twin erase {twins['p2'].id} results" in text
+    with pytest.raises(LedgerError, match=f"twin erase {twins['p2'].id} results"):
+        clinic.ledger.content.erase(twins["p1"].id, everything=True)
 
 
 def test_a_patient_who_names_another_in_an_extension_is_not_taken_for_the_same_person(clinic):
@@ -174,8 +149,7 @@ def test_an_erasure_goes_on_when_nothing_but_its_twin_can_be_read(clinic, monkey
     clinic.load(patient(), observation())
     twin_id = clinic.twins()["p1"].id
     monkeypatch.setattr(Register, "read", fail)
-    monkeypatch.setattr(logged_events, "warn_of_logged_events", fail)
-    assert ["NOT_CERTIFIED" in it for it in erasure_warnings(clinic.ledger, twin_id)] == [True] * 2
+    assert ["NOT_CERTIFIED" in it for it in erasure_warnings(clinic.ledger, twin_id)] == [True]
     assert all(each.erased for each in clinic.ledger.twins.get(twin_id).contents)
 
 
@@ -219,7 +193,7 @@ def test_a_result_that_moves_within_one_import_never_reaches_the_former_patient(
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("step", [(SeriesCorrector, "run"), (steps, "destroy_leftovers")])
+@pytest.mark.parametrize("step", [(SeriesCorrector, "run"), (Destroyer, "run")])
 def test_the_same_file_completes_an_interrupted_move(clinic, monkeypatch, step):
     async def fail(*_):
         raise LedgerError(Code.CONNECTION_LOST)

@@ -1,12 +1,13 @@
 """A member that imports FHIR, and looks at what the ledger then has."""
 
+import gzip
 import warnings
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from tests.support.exchange.fhir import write_ndjson
-from twinledger.client import ImportPlan, LedgerWarning, SyncLedger, Twin
+from twinledger.client import Code, ImportPlan, LedgerError, LedgerWarning, SyncLedger, Twin
 
 
 @dataclass
@@ -51,10 +52,35 @@ class Clinic:
         """Returns the hour of the day and the value of all samples of a patient."""
         twin = self.twins()[patient_id]
         series = (self.ledger.twins.samples(twin.id, each.name) for each in twin.private_series)
-        return sorted((us // 3_600_000_000 % 24, it) for each in series for us, it in each)
+        with warnings.catch_warnings():
+            warnings.filterwarnings("ignore", ".*were erased, if there were any", LedgerWarning)
+            return sorted((us // 3_600_000_000 % 24, it) for each in series for us, it in each)
 
     def export(self, name: str, ledger: SyncLedger | None = None) -> tuple[Path, dict[str, int]]:
         """Returns the file, and what it leaves out."""
         path = self.folder / name
         result = (ledger or self.ledger).export(path, format="fhir", prefix=self.prefix, force=True)
         return path, {each.kind: each.number for each in result.left_out}
+
+
+def every_version(ledger: SyncLedger, twin_id: str) -> str:
+    """Returns the text of all versions of a twin's files that a holder still serves."""
+    twin, text = ledger.twins.get(twin_id), b""
+    for content in (each for each in twin.contents if each.path.startswith("file/")):
+        for number in range(1, content.number + 1):
+            try:
+                text += gzip.decompress(
+                    b"".join(ledger.content.stream(twin_id, content.path[5:], number=number))
+                )
+            except LedgerError as error:
+                if error.code not in (Code.CONTENT_NOT_FOUND, Code.CONTENT_ERASED):
+                    raise
+    return text.decode()
+
+
+def erasure_warnings(ledger: SyncLedger, twin_id: str, name: str = "") -> list[str]:
+    """Erases a name, or else everything, and returns the warnings."""
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        ledger.content.erase(twin_id, name, everything=not name)
+    return [str(each.message) for each in caught]

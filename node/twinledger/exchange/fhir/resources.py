@@ -83,7 +83,7 @@ class Resource:
         kind, json = content["resourceType"], json_text(content)
         _check(content, json + full_url)
         name, base = _name(content, full_url), _base(full_url)
-        has_further = any(f'"{key}"' in json for key in _FURTHER_REFERENCES)
+        has_further = any(f'"{key}"' in json for key in (*_FURTHER_REFERENCES, "contained"))
         direct = tuple(dict.fromkeys(_mentions(content, name)))
         further = _further_mentions(content, name) if has_further else ()
         mentions = tuple(dict.fromkeys([*direct, *further]))
@@ -185,14 +185,21 @@ def _names(subject: Subject | None) -> list[str]:
 
 
 def _further_mentions(content: dict[str, Any], own_name: str) -> Iterator[str]:
-    """Yields the names in extensions and in the authors of notes, at any depth."""
-    waiting: list[Any] = [content]
+    """Yields the names in extensions, in the authors of notes and in contained resources."""
+    references = [it.get(key) for it in _nested(content) for key in _FURTHER_REFERENCES]
+    references += _nested(content.get("contained"))
+    for reference in (each for each in references if isinstance(each, dict)):
+        with suppress(ValueError):  # a malformed one names nobody, and is not used
+            yield from _names(_subject(content, reference, "", own_name))
+
+
+def _nested(value: Any) -> Iterator[dict[str, Any]]:
+    """Yields the objects in a value, at any depth."""
+    waiting = [value]
     while waiting:
         if isinstance(value := waiting.pop(), dict):
+            yield value
             waiting += value.values()
-            for key in (each for each in _FURTHER_REFERENCES if each in value):
-                with suppress(ValueError):  # a malformed one names nobody, and is not used
-                    yield from _names(_subject(content, part(value, key), "", own_name))
         elif isinstance(value, list):
             waiting += value
 

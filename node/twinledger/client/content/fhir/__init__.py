@@ -1,6 +1,6 @@
 """FHIR resources as twins store them. `docs/fhir.md` has the format.
 
 Read ``dossiers`` (the resources of one twin), ``logs`` (the private files that hold them),
-``register`` (the secret key, pseudonyms and the index), and ``guards`` (which erasures and changes
-of readers would leave a copy in those files).
+``register`` (the secret key, pseudonyms and the index), ``guards`` (which erasures and changes of
+readers would leave a copy in those files), and ``remains`` (the copies in other twins).
 """

@@ -1,12 +1,12 @@
 """The resources that the twin of one Patient or Device has, with all their versions."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 from twinledger.client.connection.session import Session
 from twinledger.client.content.fhir.logs import Log, damaged, parts_of
-from twinledger.client.content.holders import Holders
+from twinledger.client.reading.holders import Holders
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.json_text import json_text, parsed
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, kind_of
@@ -25,6 +25,8 @@ SUBJECT: Final = f"{RESULTS}/subject"
 """The reference in the Observations, if they came before their Patient or Device."""
 LABELS: Final = {"patient": "FHIR-Patient", "device": "FHIR-Device"}
 """The label of a twin, by the last word but one of its id."""
+REASON: Final = "a newer version of the FHIR Observation"
+"""Part of the stored format: it tells an import's corrections from those of people."""
 
 
 class Version(NamedTuple):
@@ -93,7 +95,11 @@ class Dossier:
     @property
     def is_erased(self) -> bool:
         """Whether a log is erased."""
-        return any(it.erased for folder in self.logs for it in parts_of(self.twin, folder)[-1:])
+        return any(map(self.has_lost, self.logs))
+
+    def has_lost(self, folder: str) -> bool:
+        """Returns whether the log of a folder is erased."""
+        return any(each.erased for each in parts_of(self.twin, folder)[-1:])
 
     def present(self) -> Iterator[Resource]:
         """Yields the newest version of each resource that is still here."""
@@ -112,24 +118,47 @@ class Dossier:
         versions.append(version)
         log.added[version.line()] = None
 
-    def leftovers(self, names: Iterable[str]) -> list[Version]:
-        """Returns the stored versions of those among some Observations that have moved away."""
-        histories = (self.versions.get(each, []) for each in names)
-        return [it for each in histories for it in each if it.resource and not each[-1].resource]
+    def moved_here(self) -> list[str]:
+        """Returns the names of the Observations of which other twins have had versions."""
+        return [
+            name
+            for name, each in self.versions.items()
+            if each[-1].resource and sum(bool(it.resource) for it in each) < each[-1].revision
+        ]
 
-    def destroy_leftovers(self, names: Collection[str]) -> set[Measure]:
-        """Discards the files that have `leftovers`, and adds their other lines again.
+    def leftovers(
+        self, names: Iterable[str], patients_of: Callable[[Resource], set[str]]
+    ) -> list[Version]:
+        """Returns the versions of some Observations that hold another patient's data.
+
+        Either the Observation has moved away, or its newest version no longer names that patient.
+        """
+        leftovers = list[Version]()
+        for name in (each for each in names if kind_of(each) == OBSERVATION):
+            versions = self.versions.get(name, [])
+            newest = versions[-1].resource if versions else None
+            named = patients_of(newest) | {self.twin_id} if newest else set()
+            leftovers += (
+                each
+                for each in versions[:-1]
+                if each.resource and (newest is None or patients_of(each.resource) - named)
+            )
+        return leftovers
+
+    def destroy(self, leftovers: Collection[Version]) -> set[Measure]:
+        """Discards the files that have some versions, and adds their other lines again.
 
         Returns the tests of which no version is left.
         """
-        leftovers, log = {*self.leftovers(names)}, self.logs[RESULTS]
+        leftovers, log = {*leftovers}, self.logs[RESULTS]
         log.discard(paths := {each.path for each in leftovers})
         staying = [it for each in self.versions.values() for it in each if it not in leftovers]
         log.added |= dict.fromkeys(it.line() for it in staying if it.path in paths)
-        return _measures(leftovers) - _measures(staying)
+        return measures_of(leftovers) - measures_of(staying)
 
 
-def _measures(versions: Iterable[Version]) -> set[Measure]:
+def measures_of(versions: Iterable[Version]) -> set[Measure]:
+    """Returns the tests of which some versions have samples."""
     results = (it for each in versions if each.resource for it in each.resource.results)
     return {each.measure for each in results if each.measure}
 
@@ -137,6 +166,11 @@ def _measures(versions: Iterable[Version]) -> set[Measure]:
 def label_of(twin_id: str) -> str:
     """Returns the label of a Patient's or a Device's twin."""
     return LABELS[twin_id.rsplit("-", 2)[1]]
+
+
+def is_patient(twin_id: str) -> bool:
+    """Returns whether a twin is of a Patient, and not of a Device."""
+    return label_of(twin_id) == LABELS["patient"]
 
 
 def folder_of(kind: str) -> str:

@@ -13,12 +13,12 @@ from itertools import islice
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.content.fhir.dossiers import PREFIX
+from twinledger.client.content.fhir.dossiers import PREFIX, is_patient
 from twinledger.client.content.fhir.logs import Log, damaged
 from twinledger.client.content.opening import Opener
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
-from twinledger.exchange.fhir.resources import kind_of
+from twinledger.exchange.fhir.resources import PATIENT, Resource, kind_of
 from twinledger.exchange.fhir.results import Measure
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.twins.content.records import Content
@@ -113,6 +113,15 @@ class Register:
     def twins_with(self, name: str) -> tuple[str, ...]:
         """Returns the twins that have had a resource of some name or alias."""
         return self._twins.get(self._pseudonym(24, "name", name), ())
+
+    def patients_of(self, resource: Resource) -> set[str]:
+        """Returns the twins of the patients whom a resource surely names. They need not exist."""
+        patients = set[str]()
+        for name in resource.mentions:
+            is_id = name.startswith(f"{PATIENT}/")
+            twin_ids = (self.twin_of(name),) if is_id else self.twins_with(name)
+            patients.update(filter(is_patient, twin_ids if len(twin_ids) == 1 else ()))
+        return patients
 
     def note(self, twin_id: str, names: Iterable[str]) -> None:
         """Adds names to the index."""

@@ -22,6 +22,7 @@ _UNKNOWN: Final = "the subject's urn or identifier is of no known Patient or Dev
 _AMBIGUOUS: Final = "the subject's urn or identifier is of several Patients or Devices"
 _MIXED: Final = "the subject's reference and its identifier are of different Patients or Devices"
 _ERASED: Final = "the twin's details or results were erased, and an import does not bring them back"
+_NAMES_ERASED: Final = "the Observation names a patient who was erased; take that reference out"
 _SERIES_ERASED: Final = "the series of this test was erased, and an import does not bring it back"
 _UNREADABLE: Final = "this identity may not read all that the twin has, so it cannot compare"
 _CLOSED: Final = "the twin is retired, or another member owns it"
@@ -240,12 +241,16 @@ class Filing:
         return fate
 
     def _has(self, twin_id: str, name: str) -> bool:
-        versions = self._dossiers[twin_id].versions.get(name)
-        return bool(versions and versions[-1].resource) and not self._dossiers[twin_id].is_erased
+        dossier = self._dossiers[twin_id]
+        versions = dossier.versions.get(name)
+        return bool(versions and versions[-1].resource) and not dossier.has_lost(RESULTS)
 
     def _hindrance(self, located: Located) -> str:
         """Returns why a resource's twin does not take it, if so."""
         resource, twin_id = located.entry.resource, located.twin_id
+        named = self._register.patients_of(resource) if resource.kind == OBSERVATION else ()
+        if any(each.is_erased for each in filter(None, map(self._dossiers.get, named))):
+            return _NAMES_ERASED
         if erased := self._erased_series(twin_id):
             measures = filter(None, (each.measure for each in resource.results))
             if any(self._register.series_of(twin_id, each) in erased for each in measures):
@@ -257,9 +262,10 @@ class Filing:
         return {each.twin_base for each in self._dossiers[twin_id].present()} - {""}
 
     def _erased_series_of(self, twin_id: str) -> set[str]:
+        """Returns the series that are erased, unless their erased period takes samples again."""
         twin = self._dossiers[twin_id].twin
         records = twin.private_series if twin else ()
-        return {each.name for each in records if any(it.erased for it in each.bindings)}
+        return {it.name for it in records if all(one.erased or one.from_us for one in it.bindings)}
 
     def _obstacle_of(self, twin_id: str, folder: str) -> str:
         """Old settings must not give new results to a reader whom the owner has removed."""

@@ -24,10 +24,10 @@ from twinledger.client.content.staging import Stager
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.fhir.filing import Filing, Located, locate
+from twinledger.client.importing.fhir.leftovers import Destroyer
 from twinledger.client.importing.fhir.series import Series, SeriesComparison, touched_series
 from twinledger.client.importing.fhir.updates import (
     Update,
-    destroy_leftovers,
     send_register,
     send_update,
 )
@@ -50,8 +50,8 @@ from twinledger.twins.private.defaults import decode_private_models, private_mod
 _SOURCE: Final = re.compile(r"[a-z][a-z0-9]{0,19}")
 _NAME_LENGTH_MAX: Final = 500
 _MOVED: Final = (
-    "results move to another twin: the former one's files lose them for good, but its corrections"
-    " keep their numbers"
+    "versions that were filed under another patient, or named one, are destroyed for good; a series"
+    " that loses a result is erased and recorded again"
 )
 _VISIBLE: Final = "every member sees in which hours a twin has results, and when one is corrected"
 _TURN: Final = 1_000
@@ -65,7 +65,7 @@ class FhirImport(Standard):
     _located: list[Located]
     _updates: dict[str, Update]
     _leftovers: dict[str, set[str]]
-    """By twin, the Observations that have moved away, and whose versions there are to go."""
+    """By twin, the Observations that have `Dossier.leftovers` there."""
 
     @cached_property
     def _new_key(self) -> str:
@@ -109,15 +109,15 @@ class FhirImport(Standard):
         await samples.compare(series, self.choices.privacy._replace(readers=readers))
         self._leftovers = {}
         for twin_id, touched in series.items():
-            if not (dossiers[twin_id].is_erased or any(each.is_unsettled for each in touched)):
-                leftovers = dossiers[twin_id].leftovers(filing.filed[twin_id])
+            if not (dossiers[twin_id].has_lost(RESULTS) or any(it.is_unsettled for it in touched)):
+                leftovers = dossiers[twin_id].leftovers(filing.filed[twin_id], register.patients_of)
                 await self._plan_destruction(client, comparison, twin_id, leftovers)
         comparison.stop = comparison.stop or _conflict(comparison, self.choices)
 
     async def _plan_destruction(
         self, client: Client, comparison: Comparison, twin_id: str, leftovers: list[Version]
     ) -> None:
-        """Plans to destroy the versions that were filed under the wrong patient."""
+        """Plans to destroy the versions that hold another patient's data."""
         if not leftovers:
             return
         erasure = operations.erase_content(twin_id, leftovers[0].path)
@@ -127,7 +127,7 @@ class FhirImport(Standard):
         try:
             await client.writer.sender.simulate([erasure], self.timeout_seconds)
         except Rejected as error:
-            detail = f"a result moves away from {twin_id}, whose file with it must be erased"
+            detail = f"a result of {twin_id} changes its patient, so its file must be erased"
             step = "Import it as an identity that may erase there. Nothing was recorded."
             comparison.stop = LedgerError(error.code, detail, next_step=step)
 
@@ -145,10 +145,12 @@ class FhirImport(Standard):
 
     async def _dossiers(self, client: Client, opener: Opener) -> dict[str, Dossier]:
         twin_ids = {it for each in self._located for it in (each.twin_id, *each.others)} - {""}
-        twins = await existing_twins(client.reads, twin_ids, twin_ids, lambda _: None)
-        dossiers = {each: Dossier(each, whole(twins.get(each))) for each in twin_ids}
+        named = (self._register.patients_of(each.entry.resource) for each in self._located)
+        every = twin_ids.union(*named)  # of these it only matters whether they are erased
+        twins = await existing_twins(client.reads, every, every, lambda _: None)
+        dossiers = {each: Dossier(each, whole(twins.get(each))) for each in every}
         terms = client.session, opener.holders, self.timeout_seconds
-        await for_each(twins, lambda twin_id: dossiers[twin_id].read(*terms))
+        await for_each(twin_ids & twins.keys(), lambda twin_id: dossiers[twin_id].read(*terms))
         return dossiers
 
     def _values(self, dossier: Dossier, series: list[Series], patient: str) -> dict[str, Any]:
@@ -206,11 +208,10 @@ class FhirImport(Standard):
         await for_each(updates, lambda it: send_update(client, delivery, updates[it], seconds))
 
     async def send_last(self, client: Client, delivery: Delivery) -> None:
-        """Destroys the versions of the Observations that have moved."""
+        """Destroys the leftovers."""
         for twin_id, names in self._leftovers.items():
-            terms = self._register, self.choices.copies, self.timeout_seconds
-            if receipt := await destroy_leftovers(client, twin_id, names, *terms):
-                delivery.note_recorded("files", 1, [receipt])
+            terms = self.choices.copies, self.timeout_seconds
+            await Destroyer(client, delivery, self._register, twin_id, *terms).run(names)
 
     def reworded(self, warning: Finding) -> Finding:
         """Advises a grant for the models, where each value and series would ask for its own."""

@@ -4,11 +4,11 @@ So of two imports at once, one stops before it overwrites the other's key or res
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from twinledger.client import operations
-from twinledger.client.content.fhir.dossiers import KEY_LABEL, RESULTS, Dossier
+from twinledger.client.content.fhir.dossiers import KEY_LABEL
 from twinledger.client.content.fhir.logs import Log
 from twinledger.client.content.fhir.register import KEY, Register
 from twinledger.client.content.opening import Opener
@@ -59,38 +59,6 @@ async def send_register(
         await send_update(client, delivery, update, seconds)
 
 
-async def destroy_leftovers(
-    client: Client,
-    twin_id: str,
-    names: Collection[str],
-    register: Register,
-    copies: int,
-    seconds: float | None,
-) -> TransactionReceipt | None:
-    """Destroys a twin's versions of Observations that have moved, and legends that only they had.
-
-    It comes after the corrections, which need those versions to find their samples. The files go
-    last, since they tell a repeated import what is left to do.
-    """
-    await client.session.linearize(seconds)
-    twin, opener = await client.reads.complete_twin(twin_id, seconds), _opener(client)
-    dossier = Dossier(twin_id, twin, [RESULTS])
-    await dossier.read(client.session, opener.holders, seconds)
-    unused = {register.series_of(twin_id, each) for each in dossier.destroy_leftovers(names)}
-    if not (log := dossier.logs[RESULTS]).discarded:
-        return None
-    legends = (it for it in twin.contents if it.path.removeprefix("reported/") in unused)
-    erasures = [operations.erase_content(twin_id, it.path) for it in legends if not it.erased]
-    version = twin.version
-    for transaction in _packed(erasures, client.session.limits):
-        await _commit(client, twin_id, version, transaction, seconds)
-        version += len(transaction)
-    terms = Terms(log.readers, copies, None, None, seconds)
-    changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], terms)
-    changes += (operations.erase_content(twin_id, each) for each in log.discarded)
-    return await _commit(client, twin_id, version, changes, seconds)
-
-
 async def send_update(
     client: Client, delivery: Delivery, update: Update, seconds: float | None
 ) -> None:
@@ -103,30 +71,30 @@ async def send_update(
         sources[update.readers] = sorted(value_sources(changes, limits), key=lambda it: it.path)
     for log in (each for each in update.logs if each.added):
         sources[log.readers or update.readers] += log.sources()
-    stager, puts = Stager(client.writer, _opener(client)), list[Operation]()
+    stager, puts = Stager(client.writer, Opener(client.session, client.reads)), list[Operation]()
     for readers, own in sources.items():
         puts += await stager.stage(twin_id, own, Terms(readers, update.copies, None, None, seconds))
     version = update.twin.version if update.twin else 1
-    for transaction in _packed(puts, limits):
-        receipt = await _commit(client, twin_id, version, transaction, seconds)
+    for transaction in packed(puts, limits):
+        receipt = await commit(client, twin_id, version, transaction, seconds)
         version += len(transaction)
         files = sum(is_file(each.put_content.path) for each in transaction)
         delivery.note_recorded("files", files, [receipt])
         delivery.note_recorded("private_values", len(transaction) - files, ())
 
 
-def _packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation]]:
+def packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation]]:
+    """Packs puts or erasures into transactions."""
     items = ((str(number), Cost.of(it, limits), it) for number, it in enumerate(changes))
     return Room.of(limits, per_block=2).pack(items)
 
 
-async def _commit(
+async def commit(
     client: Client, twin_id: str, version: int, changes: list[Operation], seconds: float | None
 ) -> TransactionReceipt:
-    """Commits puts and erasures, if their twin still has a version."""
-    first = changes[0]
-    kind = first.put_content if first.HasField("put_content") else first.erase_content
-    kind.expected_version = version
+    """Commits changes, if their twin still has a version."""
+    ((_, first),) = changes[0].ListFields()
+    first.expected_version = version
     try:
         return await client.writer.commit_all(changes, seconds)
     except LedgerError as error:
@@ -134,7 +102,3 @@ async def _commit(
             raise
         detail = f"somebody changed {twin_id} meanwhile, perhaps another import"
         raise LedgerError(error.code, detail) from error
-
-
-def _opener(client: Client) -> Opener:
-    return Opener(client.session, client.reads)

@@ -1,0 +1,297 @@
+"""Finds what other twins would keep of a patient who is erased.
+
+The ledger shows no link between these twins; the index does. The erasure waits for a remainder that
+is surely this patient's, and that this identity can remove. Of any other it only warns.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from typing import Final, NamedTuple
+
+from twinledger.client import operations
+from twinledger.client.connection.warning import redirected, warn
+from twinledger.client.content.fhir.dossiers import (
+    DETAILS,
+    FOLDERS,
+    REASON,
+    RESULTS,
+    Dossier,
+    is_patient,
+)
+from twinledger.client.content.fhir.logs import parts_of
+from twinledger.client.content.fhir.register import MENTION, Register
+from twinledger.client.content.opening import Opener
+from twinledger.client.content.selecting import records_named
+from twinledger.client.content.series import TOP
+from twinledger.client.operations import Operation
+from twinledger.client.plans.writer import Writer
+from twinledger.client.reading.series.corrected_hours import sample_identity
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import Twin
+from twinledger.client.series_reads import SeriesReader
+from twinledger.exchange.fhir.resources import OBSERVATION, PATIENT
+from twinledger.inputs.findings import findings
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.twins.series.corrections import Correction
+
+_LISTED_MAX: Final = 8
+
+
+class _Kind(NamedTuple):
+    """A kind of remainder: a sentence about some twins, and one about a command."""
+
+    fact: str
+    remedy: str
+
+
+_LINKED: Final = _Kind(
+    "a link, as after a merge, says that {} is of the same person", "Erase it too: {}."
+)
+_OBSERVED: Final = _Kind(
+    "Observations of {} name this patient",
+    "Import a newer version of each without this patient, which destroys the others"
+    " (docs/fhir.md#share-and-erase). Or erase all results of that twin: {}.",
+)
+_NAMED: Final = _Kind(
+    "an extension or a note of {} names this patient, and stays",
+    "It goes only with all details of that twin: {}.",
+)
+_USING: Final = _Kind(
+    "the Device {} names this patient, and would stay",
+    "First erase it with {}, or import a newer version of it without this patient.",
+)
+_USED: Final = _Kind(
+    "a version of the Device {} may name this patient, and stays",
+    "Whoever may erase it can destroy all its versions: {}.",
+)
+_MOVING: Final = _Kind(
+    "an import has not finished moving results here from {}, which still has them",
+    "To destroy them there, repeat that import first. Or erase all results of that twin: {}.",
+)
+MOVED: Final = _Kind(
+    "the corrections of {} keep the number of a result that has moved away",
+    "It goes only with that series: {}.",
+)
+
+
+class Search:
+    """One search. No failure to read may stop an erasure."""
+
+    def __init__(
+        self,
+        writer: Writer,
+        reads: Reads,
+        opener: Opener,
+        register: Register,
+        seconds: float | None,
+    ) -> None:
+        self._writer, self._reads, self._opener, self._seconds = writer, reads, opener, seconds
+        self._register = register
+        self._remains = defaultdict[_Kind, set[tuple[str, str]]](set)
+        """By kind, each twin with the name to erase there."""
+        self._obstacles = defaultdict[_Kind, set[tuple[str, str]]](set)
+        """Likewise for those that must go first."""
+        self._unread: list[str] = []
+
+    async def run(self, twin: Twin, folders: Sequence[str]) -> None:
+        """Searches the other twins for the erasure of some folders of one."""
+        try:
+            own = await self._dossier(twin, FOLDERS)
+            names = _names_of(own) if is_patient(twin.id) else set()
+            moved = own.moved_here() if RESULTS in folders else []
+            if not (names or moved):
+                return
+            register = await self._read_register()
+            if register.is_new or twin.id not in _twins_named(register, {*names, *moved}):
+                self._unread.append(f"the key that made {twin.id}")
+                return
+            formers = {it for each in moved for it in register.twins_with(each)}
+            for twin_id in sorted(formers - {twin.id}):
+                with suppress_codes(Code.TWIN_NOT_FOUND):
+                    await self._check_former(await self._twin(twin_id), moved)
+            is_whole = DETAILS in folders or not parts_of(twin, DETAILS)
+            await self._find_mentions(own, names, FOLDERS if is_whole else (RESULTS,))
+        except LedgerError as error:
+            self._unread.append(error.summary)
+
+    async def keeps_moved_number(self, twin: Twin, series: str) -> bool:
+        """Returns whether a series surely has the number of a result that has moved away."""
+        if not any(each.erased for each in parts_of(twin, RESULTS)):
+            return False
+        try:
+            await self._read_register()
+            return series in await self._keeping(twin, await self._dossier(twin, [RESULTS]))
+        except LedgerError:
+            return False
+
+    async def _read_register(self) -> Register:
+        if self._register.twin is None:
+            await self._register.read(
+                self._writer.session, self._reads, self._opener, self._seconds
+            )
+        return self._register
+
+    async def _twin(self, twin_id: str) -> Twin:
+        return await self._reads.complete_twin(twin_id, self._seconds)
+
+    async def _dossier(self, twin: Twin, folders: Sequence[str]) -> Dossier:
+        dossier = Dossier(twin.id, twin, folders)
+        await dossier.read(self._writer.session, self._opener.holders, self._seconds)
+        self._unread += [twin.id] * bool(dossier.unreadable or twin.partial)
+        return dossier
+
+    async def _check_former(self, twin: Twin, names: Collection[str]) -> None:
+        dossier = await self._dossier(twin, [RESULTS])
+        if any(it.resource for each in names for it in dossier.versions.get(each, ())):
+            await self._note(_MOVING, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
+        else:
+            for each in await self._keeping(twin, dossier):
+                await self._note(
+                    MOVED, twin, TOP + each, [operations.erase_series(twin.id, [each])]
+                )
+
+    async def _keeping(self, twin: Twin, dossier: Dossier) -> list[str]:
+        """Returns the series in which an import corrected a number that no stored version has."""
+        if dossier.unreadable or self._register.is_new:
+            return []
+        stored, keeping = defaultdict[str, set[bytes]](set), []
+        for it in (result for each in dossier.resources() for result in each.results):
+            if it.measure:
+                name = self._register.series_of(twin.id, it.measure)
+                stored[name].add(sample_identity(it.time_us, it.value))
+        for name in (each.name for each in twin.private_series):
+            reader = SeriesReader(self._writer.session, self._reads, twin.id, name)
+            with suppress_codes(Code.SERIES_ERASED), redirected(lambda _: None):
+                if _has_other_number(await reader.corrections(None, None), stored[name]):
+                    keeping.append(name)
+                elif any(it.kind != "erased" for it in (await reader.samples(None, None)).gaps):
+                    self._unread.append(twin.id)
+        return keeping
+
+    async def _find_mentions(self, own: Dossier, names: set[str], folders: Sequence[str]) -> None:
+        register = self._register
+        links = {it for each in own.resources() if each.kind == PATIENT for it in each.links}
+        linked = _twins_named(register, links) if DETAILS in folders else set()
+        others = {it for each in names for it in register.twins_with(MENTION + each)}
+        for twin_id in sorted((linked | others) - {own.twin_id}):
+            with suppress_codes(Code.TWIN_NOT_FOUND):
+                twin = await self._twin(twin_id)
+                if twin_id in linked and not all(each.erased for each in twin.contents):
+                    self._remains[_LINKED].add((twin_id, "--all"))
+                    continue
+                dossier = await self._dossier(twin, folders)
+                await self._check_observations(twin, dossier, own, names)
+                await self._check_details(twin, dossier, own.twin_id, names)
+
+    async def _check_observations(
+        self, twin: Twin, dossier: Dossier, own: Dossier, names: set[str]
+    ) -> None:
+        """Two patients who name each other do not wait for each other."""
+        observations = (each for each in dossier.resources() if each.kind == OBSERVATION)
+        if naming := [each for each in observations if not names.isdisjoint(each.mentions)]:
+            patients_of = self._register.patients_of
+            is_sure = any(own.twin_id in patients_of(each) for each in naming)
+            is_mutual = any(twin.id in patients_of(each) for each in own.resources())
+            erasures = _erasures(twin, f"file/{RESULTS}") if is_sure and not is_mutual else []
+            await self._note(_OBSERVED, twin, RESULTS, erasures)
+
+    async def _check_details(
+        self, twin: Twin, dossier: Dossier, patient_id: str, names: set[str]
+    ) -> None:
+        for each in dossier.resources():
+            if each.kind == OBSERVATION or names.isdisjoint(each.mentions):
+                continue
+            if names.isdisjoint(each.links):
+                self._remains[_NAMED].add((twin.id, DETAILS))
+            elif each.kind == PATIENT:
+                self._remains[_LINKED].add((twin.id, "--all"))
+            elif each in dossier.present() and await self._must_go_first(twin, patient_id):
+                self._obstacles[_USING].add((twin.id, DETAILS))
+            else:
+                self._remains[_USED].add((twin.id, DETAILS))
+
+    async def _must_go_first(self, device: Twin, patient_id: str) -> bool:
+        """Returns whether a Device surely has this patient, and this identity can erase it.
+
+        Two bundles may share a urn, so the twin that the import took for its patient decides.
+        """
+        for each in (it for it in records_named(device, f"reported/{DETAILS}") if not it.erased):
+            value = (await self._opener.open_one(each.reference, frozenset(), self._seconds)).value
+            if isinstance(value, dict) and value.get("patient", patient_id) != patient_id:
+                return False
+        return await self._may(_erasures(device, DETAILS))
+
+    async def _note(self, kind: _Kind, twin: Twin, name: str, erasures: list[Operation]) -> None:
+        """Notes a remainder. It must go first if there are erasures, and they are allowed."""
+        is_obstacle = erasures and await self._may(erasures)
+        (self._obstacles if is_obstacle else self._remains)[kind].add((twin.id, name))
+
+    async def _may(self, erasures: list[Operation]) -> bool:
+        try:
+            await self._writer.sender.simulate(erasures, self._seconds)
+        except LedgerError:
+            return False
+        return True
+
+    def conclude(self, twin_id: str) -> None:
+        """Raises for something that must go first, and warns of all else."""
+        for kind, names in self._obstacles.items():
+            detail, step = sentences(kind, names)
+            raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+        texts = [". ".join(sentences(*each)) for each in self._remains.items()]
+        if self._unread:
+            texts.append(
+                f"other twins may have data of this one, since this could not be read: "
+                f"{_listed({*self._unread})}. Have a reader search an export for its FHIR id."
+            )
+        warn(findings("STILL_STORED", texts, twin=twin_id))
+
+
+def sentences(kind: _Kind, names: Collection[tuple[str, str]]) -> tuple[str, str]:
+    """Returns what some twins keep, and how to erase the name that comes with each."""
+    steps = _listed([erasure_step(*each) for each in names])
+    return kind.fact.format(_listed({twin_id for twin_id, _ in names})), kind.remedy.format(steps)
+
+
+def erasure_step(twin_id: str, name: str) -> str:
+    """Returns the command that erases a name."""
+    return Step.ERASE_CONTENT.inline(twin=twin_id, content_name=name)
+
+
+def _erasures(twin: Twin, name: str) -> list[Operation]:
+    paths = (each.path for each in records_named(twin, name) if not each.erased)
+    return [operations.erase_content(twin.id, each) for each in paths]
+
+
+def _has_other_number(corrections: Sequence[Correction], stored: set[bytes]) -> bool:
+    """Returns whether an import changed a sample that did not begin as one of the stored ones."""
+    known = set(stored)
+    times_us = {it.time_us for each in corrections if each.reason == REASON for it in each.changes}
+    for it in (it for each in corrections for it in each.changes if it.time_us in times_us):
+        if sample_identity(it.time_us, it.old) not in known:
+            return True
+        known.add(sample_identity(it.time_us, it.new))
+    return False
+
+
+def _names_of(patient: Dossier) -> set[str]:
+    """Returns the names of a patient, also if only its Observations have come."""
+    names = set[str]()
+    for each in patient.resources():
+        if each.subject:
+            names |= {each.subject.name, *each.subject.aliases}
+        elif each.kind == PATIENT:
+            names |= {each.name, *each.aliases}
+    return names - {""}
+
+
+def _twins_named(register: Register, names: set[str]) -> set[str]:
+    """Returns the twins that some names lead to. They need not exist."""
+    twin_ids = {register.twin_of(each) for each in names if each.startswith(PATIENT)}
+    return twin_ids | {it for each in names for it in register.twins_with(each)}
+
+
+def _listed(texts: Collection[str]) -> str:
+    more = len(texts) - _LISTED_MAX
+    return ", ".join(sorted(texts)[:_LISTED_MAX]) + (f" and {more:,} more" if more > 0 else "")
