@@ -80,10 +80,13 @@ def _powers(unit: Any) -> dict[str, int]:
 
 
 def conversions(model: Any) -> dict[tuple[str, ...], Any]:
-    """Returns the size of each unit that is not of the SI: 0.3048 for ``("foot", "m")``."""
+    """Returns the size and any offset of each unit outside the SI: 0.3048 for ``("foot", "m")``."""
     sizes = [
         ((symbol_of(unit), symbol_of(factor.UnitComponent)), factor.ValueComponent.wrappedValue)
         for unit in model.by_type("IfcConversionBasedUnit")
         if (factor := unit.ConversionFactor) and factor.UnitComponent and factor.ValueComponent
     ]
+    if model.schema != "IFC2X3":
+        shifted = model.by_type("IfcConversionBasedUnitWithOffset")
+        sizes += [((symbol_of(it), "offset"), it.ConversionOffset or 0.0) for it in shifted]
     return dict(sorted(sizes))

@@ -110,6 +110,16 @@ def test_a_path_ends_in_the_own_unit_or_else_the_projects(tmp_path):
     assert twins["project"]["ifc/units/foot/m"] == 0.3048
 
 
+def test_a_unit_with_an_offset_has_that_beside_its_size(tmp_path):
+    step = Step()
+    kelvin = step.add("SIUNIT", "*,.THERMODYNAMICTEMPERATUREUNIT.,$,.KELVIN.")
+    size = step.add("MEASUREWITHUNIT", f"IFCREAL(1.8),{kelvin}")
+    kind = f"{step.add('DIMENSIONALEXPONENTS', '0,0,0,0,1,0,0')},.THERMODYNAMICTEMPERATUREUNIT."
+    step.project(step.add("CONVERSIONBASEDUNITWITHOFFSET", f"{kind},'Fahrenheit',{size},-459.67"))
+    project = read_model(tmp_path, step.text()).twins["project"]
+    assert below(project, "ifc/units/fahrenheit/") == {"K": 1.8, "offset": -459.67}
+
+
 def test_a_project_with_two_units_of_length_gives_a_value_neither(tmp_path):
     step = Step()
     step.project(step.add(*MILLIMETRE), step.add("SIUNIT", "*,.LENGTHUNIT.,$,.METRE."))
