@@ -111,7 +111,8 @@ class Intake:
         if variable.phase is Phase.LIVE or not variable.known_us or _is_placeholder(change):
             return False
         is_later, time_us = change.time_us > variable.known_us, change.time_us
-        if not _is_good(change) and (not is_later or time_us == variable.bad_us):
+        is_old = not is_later or time_us == variable.bad_us
+        if not _is_good(change) and is_old and not _was_updated(variable, change):
             return False
         if variable.has_other_unit:  # the history does not say which of its values have which
             after_us = min(variable.checked_us or variable.known_us, time_us - 1)
@@ -157,6 +158,7 @@ class Intake:
             variable.bad_us = change.time_us
         elif change.time_us != variable.bad_us:
             return  # an old time does not show that nothing was missed
+        variable.server_us = change.server_us
         if variable.phase is Phase.BEHIND:
             variable.phase = Phase.WAITING
         self._changed.add(variable)
@@ -243,17 +245,24 @@ class Intake:
 
 def _has_doubtful_time(variable: Variable, change: Change) -> bool:
     """The history cannot tell which values of a period that came twice are stored."""
-    if variable.is_stuck or not isinstance(change.outcome, Reading):
-        return variable.is_stuck
-    # A server's time from the subscription on may be only that of its first look.
-    was_updated = change.follows_overflow or (
-        0 < variable.server_us < change.server_us < variable.subscribed_us
-    )
-    if not variable.latest_us:
-        return was_updated and change.time_us <= variable.known_us
+    if variable.is_stuck or (
+        change.time_us <= variable.known_us and _was_updated(variable, change)
+    ):
+        return True
+    if not (isinstance(change.outcome, Reading) and variable.latest_us):
+        return False
     if change.time_us == variable.latest_us:
-        return was_updated or variable.is_latest(change.outcome.value) is False
+        return variable.is_latest(change.outcome.value) is False
     return change.time_us <= variable.known_us or variable.latest_us < variable.highest_us
+
+
+def _was_updated(variable: Variable, change: Change) -> bool:
+    """Returns whether the server shows that it got a value during the outage.
+
+    Its time from the subscription on may be only that of its first look.
+    """
+    is_within = 0 < variable.server_us < change.server_us < variable.subscribed_us
+    return is_within or change.follows_overflow
 
 
 def _is_good(change: Change) -> bool:

@@ -67,7 +67,7 @@ def test_the_wait_before_a_first_value_is_an_outage(
         outage.undo()
         if is_killed:
             first.enter_context(connector(config, site))
-        until_settled(config, 3)
+        until_settled(config, 4)
         assert [values(site, name, it) for it in ("kept", "lost", "stuck")] == [[1, 2], [2], [2]]
     causes = {each.name: each.cause for each in read_gaps(tmp_path / "outbox.sqlite")}
     assert (causes["lost"], causes["stuck"]) == ("NO_HISTORY", "CLOCK")

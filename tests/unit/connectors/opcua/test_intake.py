@@ -306,12 +306,13 @@ def test_an_outage_is_a_gap_while_the_source_time_is_known_to_be_stuck(recorder)
 
 
 @pytest.mark.parametrize(("second", "gaps"), [(2, []), (5, [(1, 1, "CLOCK")]), (9, [])])
-def test_only_a_server_time_within_the_outage_shows_that_a_value_came(second, gaps):
+@pytest.mark.parametrize("status", ["Good", "BadSensorFailure"])
+def test_only_a_server_time_within_the_outage_shows_that_a_value_came(second, gaps, status):
     recorder = Recorder()
-    for server_second in 2, second:
+    for data, server_second in (value(1), 2), (value(1, status), second):
         recorder.restart()
         recorder.variables[0].subscribed_us = at(8)
-        recorder.receive(replace(value(1), ServerTimestamp=datetime_of(at(server_second))))
+        recorder.receive(replace(data, ServerTimestamp=datetime_of(at(server_second))))
     assert (recorder.values(), recorder.gaps()) == ([1], gaps)
 
 
