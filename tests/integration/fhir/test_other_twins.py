@@ -42,8 +42,9 @@ def test_a_moved_number_leaves_the_former_patients_series_whose_own_results_stay
     assert clinic.samples() == [(8, 5), (8, 50), (9, 71)]
 
 
-def test_the_same_file_records_a_series_again_that_an_interrupted_move_has_erased(
-    clinic, monkeypatch
+@pytest.mark.parametrize("is_back", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_the_next_import_of_a_result_fills_the_series_that_its_interrupted_move_has_erased(
+    clinic, monkeypatch, is_back
 ):
     async def fail(*_):
         raise LedgerError(Code.CONNECTION_LOST)
@@ -55,8 +56,19 @@ def test_the_same_file_records_a_series_again_that_an_interrupted_move_has_erase
             clinic.load(MOVED)
     with pytest.raises(LedgerError, match="repeat that import"):
         clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
+    clinic.load(MISFILED | {"status": "amended"} if is_back else MOVED, on_conflict="write")
+    assert clinic.samples() == [(8, 777)] * is_back + [(9, 70)]
+
+
+@pytest.mark.full
+def test_a_second_move_brings_back_no_sample_that_somebody_has_withdrawn(clinic):
+    clinic.load(MISFILED, OWN, observation("o3", 5))
     clinic.load(MOVED)
-    assert clinic.samples() == [(9, 70)]
+    twin, nine = clinic.twins()["p1"], datetime.fromisoformat(NINE)
+    clinic.ledger.twins.withdraw(twin.id, twin.private_series[0].name, nine, reason="loose")
+    with pytest.warns(LedgerWarning, match="keep the number"):
+        clinic.load(MOVED | {"id": "o3"})
+    assert clinic.samples() == []
 
 
 def correct_by_hand(ledger, twin_id, series):

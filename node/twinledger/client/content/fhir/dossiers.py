@@ -126,6 +126,11 @@ class Dossier:
             if each[-1].resource and sum(bool(it.resource) for it in each) < each[-1].revision
         ]
 
+    def has_moved(self, version: Version) -> bool:
+        """Returns whether an Observation left this twin after a version, even if it is back."""
+        versions = self.versions[version.name]
+        return any(each.resource is None for each in versions[versions.index(version) :])
+
     def leftovers(
         self, names: Iterable[str], patients_of: Callable[[Resource], set[str]]
     ) -> list[Version]:
@@ -141,7 +146,7 @@ class Dossier:
             leftovers += (
                 each
                 for each in versions[:-1]
-                if each.resource and (newest is None or patients_of(each.resource) - named)
+                if each.resource and (self.has_moved(each) or patients_of(each.resource) - named)
             )
         return leftovers
 

@@ -73,7 +73,7 @@ class Destroyer:
 
     async def _renew_series(self, twin: Twin, dossier: Dossier, leftovers: list[Version]) -> None:
         """A correction keeps the old number, and only the erasure of its series destroys that."""
-        moved = (it for it in leftovers if dossier.versions[it.name][-1].resource is None)
+        moved = filter(dossier.has_moved, leftovers)
         names = {self.register.series_of(twin.id, each) for each in measures_of(moved)}
         own = defaultdict[str, list[Result]](list)
         for result in (it for each in dossier.present() for it in each.results):
