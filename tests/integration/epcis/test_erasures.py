@@ -5,9 +5,12 @@ import warnings
 
 import pytest
 
-from tests.support.exchange.epcis import document, event, export, measuring, new_box
+from tests.support.cli.user import User
+from tests.support.exchange.epcis import document, event, export, measuring, new_box, packing
 from twinledger import testing
-from twinledger.client import Code, LedgerError, LedgerWarning, Permission
+from twinledger.client import Code, LedgerError, LedgerWarning, Permission, operations
+from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.ledger.catalogue.steps import Step
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -96,3 +99,60 @@ def test_another_members_log_stops_no_erasure_and_is_named(site, tmp_path, by, t
     with pytest.warns(LedgerWarning, match=text):
         site.client(by).content.erase(box_id, "temperature")
     assert export(maker, tmp_path / "rest.json") == ([], {"erased_readings", "eventless_twins"})
+
+
+@pytest.mark.parametrize("reader", ["all", "member:polar"])
+def test_removing_the_reader_all_takes_the_readings_from_the_logs_readers(site, tmp_path, reader):
+    (box, box_id), maker = new_box(), site.client()
+    maker.twins.create(box_id)
+    maker.twins.record(box_id, {"temperature": [(1_772_427_600_000_000, 5.0)]}, readers=["all"])
+    maker.imports.load(document(tmp_path, measuring(6, box, {5: 5.0})), readers=[reader])
+    removal = "twin", "unshare", box_id, "temperature", "all", "--profile", site.profile_file()
+    User().follow(Step.UNSHARE_CONTENT, User().fail("BAD_REQUEST", *removal))
+    User().type(*removal)
+    assert export(site.client("polar/admin"), tmp_path / "rest.json")[0] == []
+
+
+def test_a_member_that_loses_readings_of_its_own_log_is_asked_to_erase_them(site, tmp_path):
+    (box, box_id), maker = new_box(), site.client()
+    maker.twins.create(box_id)
+    maker.access.grant(box_id, "member:polar", [Permission.WRITE])
+    path = document(tmp_path, measuring(6, box, {5: 5.0}))
+    site.client("polar/admin").imports.load(path, readers=["member:maker"])
+    with pytest.warns(LedgerWarning, match="Ask it to run `twinledger twin erase epcis:polar"):
+        maker.content.unshare(box_id, "temperature", ["member:polar"])
+
+
+def test_a_removal_that_the_ledger_refuses_asks_for_no_change_of_the_log(site, tmp_path):
+    (box, box_id), maker = new_box(), site.client()
+    maker.imports.load(document(tmp_path, measuring(6, box, {5: 5.0})), **FOR_POLAR)
+    with pytest.raises(LedgerError, match="must keep a reader of its owner"):
+        maker.content.unshare(box_id, "temperature", ["member:maker"])
+
+
+def test_whoever_erases_private_facts_hears_that_their_events_stay(site, tmp_path):
+    (pallet, _), (box, box_id), maker = new_box(), new_box(), site.client()
+    maker.imports.load(document(tmp_path, packing(6, pallet, box)), **FOR_POLAR)
+    with pytest.warns(LedgerWarning, match="stay with their readers"):
+        maker.content.erase(box_id, everything=True)
+
+
+def test_the_printed_steps_of_an_erasure_work_where_models_are_required(site, tmp_path):
+    (box, box_id), (other, _), maker, user = new_box(), new_box(), site.client(), User()
+    vote = maker.consortium().plan(ChangeRules((("require_models", 1),)))
+    authors = [site.identity(), site.identity("polar/admin")]
+    maker.submit(operations.propose(vote.ground, vote.change), authors=authors)
+    model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:maker:Box;1", "@type": "Interface"}
+    contents = [{"@type": "Telemetry", "name": "temperature", "schema": "double"}]
+    maker.models.add(model | {"contents": contents})
+    rest = [measuring(6, other, {5: 7.0}), event(7, epcList=[box])]
+    path = document(tmp_path, measuring(6, box, {5: 5.0}), *rest)
+    at = "--yes", "--profile", site.profile_file()
+    user.type(*(load := ("import", path, "--model", "Box", "--for", "member:polar", *at)))
+    refusal = user.fail("BAD_REQUEST", *(erasure := ("twin", "erase", box_id, "--all", *at)))
+    assert "also those of other twins" in refusal
+    user.follow(Step.ERASE_CONTENT, refusal, answer="y\n")
+    assert "Warning" not in user.type(*erasure)
+    user.follow(Step.BEGIN_SERIES_AGAIN, user.fail("IMPORT_REFUSED", *load))
+    user.type(*load, "--skip-refused")
+    assert sorted(export(maker, tmp_path / "rest.json")[0], key=lambda it: it["eventTime"]) == rest

@@ -13,6 +13,10 @@ from tests.support.exchange.epcis import (
     related,
 )
 from twinledger.client import Permission
+from twinledger.client.importing.epcis.vouching import Writers
+from twinledger.exchange.epcis.events import read_event
+from twinledger.exchange.epcis.facts import facts_of
+from twinledger.ledger.roles import Role
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -25,6 +29,13 @@ def forge(site, twin_id, *facts):
     """Records facts of 10 o'clock as a member that may only record telemetry."""
     site.client().access.grant(twin_id, "member:polar", [Permission.WRITE], path="telemetry")
     site.client(POLAR).twins.record(twin_id, {"epcis": [(TEN_US, it) for it in facts]})
+
+
+def record_facts(ledger, *events):
+    """Records the facts of events by hand, and changes no state."""
+    for each in map(read_event, events):
+        for twin_id, fact in facts_of(each, with_properties=True):
+            ledger.twins.record(twin_id, {"epcis": [(fact.time_us, dict(fact.entries))]})
 
 
 def doubts(plan):
@@ -146,3 +157,47 @@ def test_the_facts_of_a_seller_count(site, load):
     site.client().access.transfer(box_id, "polar", authors=authors)
     made = load(event(8, epcList=[box], disposition="damaged"), by=POLAR)
     assert (doubts(made), disposition(site, box_id)) == ("", "active")
+
+
+def test_a_sale_does_not_undo_what_a_custodian_stated(site, load):
+    box, box_id = new_box()
+    load(event(3, epcList=[box], disposition="active"))
+    site.client().access.grant(box_id, "member:polar", [Permission.WRITE])
+    load(event(8, epcList=[box], disposition="active"), by=POLAR)
+    authors = [site.identity(), site.identity("swift/admin")]
+    site.client().access.transfer(box_id, "swift", authors=authors)
+    load(event(6, epcList=[box], disposition="damaged"), by="swift/admin")
+    assert disposition(site, box_id) == "active"
+
+
+def test_facts_that_were_recorded_ahead_of_their_event_hide_no_doubt(site, load):
+    (pallet, pallet_id), (box, box_id) = new_box(), new_box()
+    load(event(3, epcList=[pallet, box], disposition="active"))
+    for twin_id in (pallet_id, box_id):
+        site.client().access.grant(twin_id, "member:polar", [Permission.WRITE], path="telemetry")
+    true = packing(5, pallet, box, disposition="recalled")
+    false = packing(6, pallet, box, action="DELETE", disposition="active")
+    record_facts(site.client(POLAR), true, false)
+    assert "by polar/admin" in doubts(load(true, by="maker/admin"))
+    assert (related(site, pallet_id), disposition(site, box_id)) == ({box_id}, "recalled")
+
+
+def test_a_device_cannot_vouch_for_its_fact_in_its_members_log(site, load):
+    (pallet, pallet_id), (box, box_id) = new_box(), new_box()
+    load(event(3, epcList=[pallet, box]))
+    site.admit("maker/probe", role=Role.DEVICE)
+    record_facts(
+        device := site.client("maker/probe"), false := packing(10, pallet, action="DELETE")
+    )
+    device.twins.record("epcis:maker", {"events": [(TEN_US, read_event(false).text)]})
+    assert "by maker/probe" in doubts(load(packing(5, pallet, box)))
+    assert related(site, pallet_id) == {box_id}
+
+
+def test_a_cumulative_file_with_a_later_event_reads_no_writers(site, load, monkeypatch):
+    (pallet, _), (box, box_id) = new_box(), new_box()
+    load(first := packing(3, pallet, box, disposition="active"))
+    load(event(4, epcList=[pallet, box], disposition="in_transit"), by="maker/admin")
+    monkeypatch.delattr(Writers, "read")
+    load(first, event(5, epcList=[pallet, box], disposition="sold"))
+    assert disposition(site, box_id) == "sold"

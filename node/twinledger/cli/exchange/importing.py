@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from twinledger.cli.content.arguments import checked_readers, private_series_options
+from twinledger.cli.shell.advice import completed
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import allow_commands_option, ignore_rules_option, public_option
@@ -197,7 +198,7 @@ def _plan(
 
 def _show(plan: ImportPlan, refused: Path | None) -> None:
     if not wants_json():
-        click.echo(plan)
+        click.echo(completed(str(plan)))
     if plan.refusals or (plan.conflicts and plan.on_conflict is not OnConflict.WRITE):
         if refused:
             _list_rows(plan, refused)

@@ -1,7 +1,9 @@
 """Stops an erasure, or a removal of readers, that would miss readings in logged EPCIS events."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import aclosing
+from itertools import product, starmap
+from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
@@ -12,13 +14,18 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, may_have_readings
 from twinledger.exchange.epcis.events import Event
+from twinledger.exchange.epcis.facts import SERIES
 from twinledger.exchange.epcis.identifiers import has_key
 from twinledger.exchange.epcis.sensors import sensed
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.content.rights import member_of_reader
 from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
-from twinledger.twins.private.collections import EVERY_MEMBER, is_custodian, named_holders
+from twinledger.twins.private.collections import EVERY_MEMBER, is_holder, named_holders
+from twinledger.twins.private.legs import unshared
+
+_KEEP_A_COPY: Final = " To import those again, keep their files or export them as EPCIS beforehand."
 
 
 async def check_logs(
@@ -28,9 +35,12 @@ async def check_logs(
 
     `removed` has the readers that are to lose the readings; it is None for an erasure.
     """
-    if not selection.series.periods or selection.twin.id.startswith(LOG_PREFIX):
+    twin, periods = selection.twin, selection.series.periods
+    if twin.id.startswith(LOG_PREFIX):
         return
-    search = _Search(session, reads, selection.twin, selection.series.periods, removed)
+    search = _Search(session, reads, twin, periods, removed)
+    if not search.staying:
+        return
     try:
         await search.run()
     except LedgerError as error:  # no failure to read may stop an erasure
@@ -39,7 +49,12 @@ async def check_logs(
 
 
 class _Search:
-    """Looks for some readings of one twin in all private logs, each up to its first such event."""
+    """Looks for some readings of one twin in all private logs, each up to its first such event.
+
+    Attributes:
+        staying: The readers that stay, for each period of the twin that loses some.
+        unread: The names of the logs that could not be searched.
+    """
 
     def __init__(
         self,
@@ -50,13 +65,18 @@ class _Search:
         removed: frozenset[str] | None,
     ) -> None:
         self._session, self._reads, self._twin, self._periods = session, reads, twin, periods
-        self._bindings = [it for each in periods.values() for it in each]
-        self._removed = removed
-        if removed is not None and any(map(is_custodian, removed)):
-            legs = {it.custodian for it in self._bindings if it.custodian not in ("", it.owner)}
-            self._removed = removed | {f"member:{each}" for each in legs}
-        self._copies: list[tuple[Twin, str]] = []
+        self._is_erasure = removed is None
+        self._copies: list[tuple[Twin, PrivateSeries]] = []
         self.unread: list[str] = []
+        self.staying: dict[SeriesBinding, set[str]] = {}
+        for period in (it for each in periods.values() for it in each):
+            if removed is None:
+                self.staying[period] = set()
+            elif gone := unshared(period, removed)[1]:
+                staying = {*period.present_readers} - gone
+                # The ledger refuses any other removal.
+                if period.owner in named_holders(staying) and EVERY_MEMBER not in staying:
+                    self.staying[period] = staying
 
     async def run(self) -> None:
         every = await logs(self._reads)
@@ -64,53 +84,76 @@ class _Search:
             if may_have_readings(log.id, series.name, self._twin.id):
                 await self._search(log, series)
         if has_key(self._twin.id):  # whoever records a private sample is one of its readers
-            members = named_holders({it for each in self._bindings for it in each.readers})
+            members = named_holders({it for each in self.staying for it in each.readers})
             hidden = await members_with_hidden_logs(self._session, self._reads, members, every)
             self.unread += [LOG_PREFIX + each for each in hidden]
 
-    def _staying(self, binding: SeriesBinding) -> Collection[str]:
-        """Returns the readers of a log's period that are to lose the readings."""
-        if self._removed is None or EVERY_MEMBER in binding.present_readers:
-            return binding.present_readers
-        return self._removed.intersection(binding.present_readers)
+    def _losers(self, logged: SeriesBinding, period: SeriesBinding) -> set[str]:
+        """Returns the readers of a log's period that lose those of a twin's period."""
+        if (staying := self.staying.get(period)) is None:
+            return set()
+        gone = {*period.present_readers} - staying
+        return {
+            reader
+            for reader in logged.present_readers
+            if self._is_erasure
+            or reader == EVERY_MEMBER
+            or (
+                is_holder(gone, member := member_of_reader(reader))
+                and staying.isdisjoint((reader, f"member:{member}"))
+            )
+        }
+
+    def _all_losers(self, series: PrivateSeries) -> set[str]:
+        return {it for a, b in product(series.bindings, self.staying) for it in self._losers(a, b)}
 
     async def _search(self, log: Twin, series: PrivateSeries) -> None:
-        if not (periods := [each for each in series.bindings if self._staying(each)]):
+        if not self._all_losers(series):
             return
         reader = LogReader(self._session, self._reads)
         async with aclosing(reader.events(log, series.name)) as events:
             async for event in events:
-                if _is_within(event.time_us, periods) and self._has_reading(event):
-                    self._copies.append((log, series.name))
+                pairs = product(_at(event.time_us, series.bindings), self._periods_of(event))
+                if any(starmap(self._losers, pairs)):
+                    self._copies.append((log, series))
                     return
         if reader.lacking["hidden"] or reader.lacking["partial"]:
             self.unread.append(f"{series.name} of {log.id}")
 
-    def _has_reading(self, event: Event) -> bool:
+    def _periods_of(self, event: Event) -> set[SeriesBinding]:
+        """Returns the twin's periods that have readings of an event."""
         twin_ids, readings, _ = sensed(event)
-        return self._twin.id in twin_ids and any(
-            _is_within(it.time_us, self._periods.get(it.series, ())) for it in readings
-        )
+        own = readings if self._twin.id in twin_ids else ()
+        return {it for each in own for it in _at(each.time_us, self._periods.get(each.series, ()))}
 
-    def _command(self, log: Twin, name: str) -> str:
-        if self._removed is None:
-            return Step.ERASE_CONTENT.inline(twin=log.id, content_name=name)
-        (series,) = (each for each in log.private_series if each.name == name)
-        readers = sorted({it for each in series.bindings for it in self._staying(each)})
-        return Step.UNSHARE_CONTENT.inline(twin=log.id, content_name=name, subject=readers)
+    def _command(self, log: Twin, series: PrivateSeries) -> str:
+        losers = self._all_losers(series)
+        live = ({*each.present_readers} for each in series.bindings if not each.erased)
+        if all(log.owner in named_holders(each - losers) for each in live):
+            readers = sorted(losers)
+            return Step.UNSHARE_CONTENT.inline(
+                twin=log.id, content_name=series.name, subject=readers
+            )
+        return Step.ERASE_CONTENT.inline(twin=log.id, content_name=series.name)
 
     def conclude(self) -> None:
         member = self._session.identity.member if self._session.identity else ""
         subject = f"these readings of {self._twin.name}"
         if own := [self._command(*each) for each in self._copies if each[0].owner == member]:
             detail = f"your member's EPCIS events have {subject} too, and would keep them"
-            step = f"First do the same to all events of that series: {' and '.join(own)}."
+            step = f"First run {' and '.join(own)}. That reaches all events of the series"
+            step += ", also those of other twins." + _KEEP_A_COPY * self._is_erasure
             raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
         texts = [
             f"the EPCIS events of {log.owner} have {subject} too, and keep them. Ask it to run"
-            f" {self._command(log, name)}."
-            for log, name in self._copies
+            f" {self._command(log, series)}."
+            for log, series in self._copies
         ]
+        if not self.staying.keys().isdisjoint(self._periods.get(SERIES, ())):
+            texts.append(
+                f"the EPCIS events that state the facts of {self._twin.name} stay with their"
+                " readers, until the private series of their log is erased or unshared too."
+            )
         if self.unread:
             texts.append(
                 f"EPCIS events may have {subject} too, since this could not be read:"
@@ -119,5 +162,5 @@ class _Search:
         warn(findings("STILL_STORED", texts, twin=self._twin.id), may_raise=False)
 
 
-def _is_within(time_us: int, periods: Sequence[SeriesBinding]) -> bool:
-    return any(each.from_us <= time_us < each.reach_us for each in periods)
+def _at(time_us: int, periods: Sequence[SeriesBinding]) -> list[SeriesBinding]:
+    return [each for each in periods if each.from_us <= time_us < each.reach_us]

@@ -64,8 +64,8 @@ class Outcomes:
         self._by_all = _Links(self.facts)
         self._by_possible = _Links(lambda it: self._without(it, vouching[it.id].lacking))
         self._by_trusted = _Links(lambda it: self._without(it, vouching[it.id].doubted))
-        self._news: set[str] = set()
         self._open: set[str] = set()
+        self._contested: set[str] = set()
         self._doubts = defaultdict[str, list[str]](list)
 
     @property
@@ -87,29 +87,30 @@ class Outcomes:
         kept = (each for each in thing.recorded if each not in wrong and each not in ignored)
         return [*dict.fromkeys((*kept, *self._stated.get(thing.id, ())))]
 
-    async def prepare(self, things: Things) -> None:
-        """Finds the twins whose state the files leave open, and reads the writers of their facts.
+    async def prepare(self, things: Things, unlogged: Collection[str]) -> None:
+        """Finds the twins whose state the files leave open, and those where that is news.
 
-        Files that have all of a twin's facts, or only later ones, need no such read.
+        Only the writers of the latter are read at once, so a repeat and a later event need no read.
+        `unlogged` has the digests of the new events, whose facts another writer may have recorded.
         """
-        for twin_id in (self._stated.keys() | self._withdrawn.keys()) & things.keys():
-            stated, recorded = self._stated.get(twin_id, ()), things[twin_id].recorded
-            if twin_id in self._withdrawn or not {*recorded}.issuperset(stated):
-                self._news.add(twin_id)
-            if others_us := [each.time_us for each in recorded if each not in stated]:
-                latest_us = max(others_us)
-                if twin_id in self._withdrawn or any(
-                    it.time_us <= latest_us or (it.get("action") == "DELETE" and it.get("quantity"))
-                    for it in stated
-                ):
-                    self._open.add(twin_id)
-        await self._vouching.read(things[each] for each in self._open & self._news)
+        self._contested = self._withdrawn.keys() & things.keys()
+        for twin_id in self._stated.keys() & things.keys():
+            stated, recorded = self._stated[twin_id], {*things[twin_id].recorded}
+            if not (others_us := [it.time_us for it in recorded if it not in stated]):
+                continue
+            latest_us = max(others_us)
+            for fact in stated:
+                is_partial = fact.get("action") == "DELETE" and fact.get("quantity")
+                if is_partial or fact.time_us <= latest_us:
+                    is_new = fact not in recorded or fact.get("event") in unlogged
+                    (self._contested if is_new else self._open).add(twin_id)
+        await self._vouching.read(things[each] for each in self._contested)
 
     async def holds(self, source: Thing, name: str, target: Thing, *, is_stored: bool) -> bool:
         """Returns whether a relationship is to exist."""
         link, ends = (source, name, target), {source.id, target.id}
         by_all = self._by_all.has(*link)
-        if not ends & self._open or (by_all == is_stored and not ends & self._news):
+        if not (ends & self._contested or (ends & self._open and by_all != is_stored)):
             return by_all
         await self._vouching.read((source, target))
         by_trusted = self._by_trusted.has(*link)
@@ -145,7 +146,7 @@ class Outcomes:
             choice = _Property(thing, path, undone.get(path, []), stated, new)
             values[path] = choice.value(own, Writers())
             is_repeated = own and own[-1][1] not in new and own[-1][1] in stated
-            is_contested = thing.id in self._open and thing.id in self._news
+            is_contested = thing.id in self._contested
             if own and (is_contested or (is_repeated and not choice.has(own[-1][0]))):
                 await self._vouching.read([thing])
                 values[path] = self._trusted_value(choice, own, self._vouching[thing.id])

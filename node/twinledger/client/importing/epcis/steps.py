@@ -35,6 +35,7 @@ from twinledger.exchange.epcis.sensors import sensed, twins_of
 from twinledger.exchange.records import Fate, Item, Loss, Note, Position, Refusal, Tally, TwinEntry
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 from twinledger.proofs.wording.phrases import plural
@@ -193,6 +194,7 @@ class _Events:
         staged: set[str] = set()
         for own in groups.values():
             key, records = await log.destination(self._client, agreed, privacy, own)
+            self._say_how_to_begin_again(*key)
             if key[0] not in staged:
                 staged.add(key[0])
                 audience = "their readers" if privacy.is_asked else "every member"
@@ -205,6 +207,14 @@ class _Events:
             self._doubt = "private events of these times were erased, and may be among them"
             if privacy.is_asked:
                 warn([Finding("WAS_ERASED", f"{self._doubt}. Leave those out of the files.")])
+
+    def _say_how_to_begin_again(self, log_id: str, name: str) -> None:
+        log = self._log.twins.get(log_id)
+        if log and any(it.name == name and not it.current for it in log.private_series):
+            readers = sorted(self._choices.privacy.readers or [f"member:{self._member}"])
+            step = Step.BEGIN_SERIES_AGAIN.inline(twin=log_id, content_name=name, subject=readers)
+            text = f"the log takes no such events until you run {step}."
+            warn([Finding("WAS_ERASED", text, twin=log_id)])
 
     def _sort_out(self, entries: Sequence[Entry]) -> None:
         """Parts the events that count from those that these files declare wrong."""
@@ -231,7 +241,8 @@ class _Events:
         await things.read((), with_facts)
         ends = {end for source, _, target in effects.links(things) for end in (source, target)}
         await things.read(ends, ends)
-        await effects.outcomes.prepare(things)
+        unlogged = (it.event for it in self._live if it.event.identity not in self._log.events)
+        await effects.outcomes.prepare(things, {each.digest for each in unlogged})
         arriving = (it.twin_ids for it in self._live if self.shipments.comes_from_another(it.event))
         elsewhere = self.shipments.met.union(*arriving)
         for twin_id, thing in things.items():

@@ -5,8 +5,9 @@ a writer its own right to properties and relationships, neither to make a change
 """
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from contextlib import suppress
+from itertools import product
 from typing import Final
 
 import grpc
@@ -33,7 +34,7 @@ from twinledger.twins.access import Access
 from twinledger.twins.records import Origin
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 
-_CHANGES_OF_RIGHTS: Final = ("put_access_rule", "delete_access_rule", "transfer_twin", "hand_over")
+_CHANGES_OF_POLICY: Final = ("put_access_rule", "delete_access_rule", "transfer_twin")
 
 
 class Writers:
@@ -49,6 +50,8 @@ class Writers:
         self.origins: dict[Fact, Origin] = {}
         self.doubted: set[Fact] = {*facts}
         self.lacking: set[Fact] = set()
+        self._policy_height = 0
+        self._devices: set[str] = set()
         self._access: Access | None = None
         self._custody: Custody | None = None
 
@@ -64,6 +67,11 @@ class Writers:
         self.doubted -= {it for it, origin in self.origins.items() if origin.authors[0] == own}
         if not self.doubted:
             return
+        public = self.doubted & self.origins.keys()
+        identities = {
+            it: await identity_record(client.reads, it) for it in {*map(self.name, public)}
+        }
+        self._devices = {name for name, it in identities.items() if it.role is Role.DEVICE}
         with suppress_codes(Code.ACCESS_DENIED):
             if not (policy := await client.reads.policy(twin_id, None)).partial:
                 self._access = access_of(policy, client.session.time.now_us)
@@ -71,16 +79,22 @@ class Writers:
             return
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.PROTOCOL_TOO_OLD):
             self._custody = await read_custody(client.reads, twin_id, ENTRIES_MAX)
-        public = self.doubted & self.origins.keys()
-        identities = {
-            it: await identity_record(client.reads, it) for it in {*map(self.name, public)}
-        }
-        self.lacking = {it for it in public if not self._may(identities[self.name(it)], it)}
-        self.doubted -= public - self.lacking
+        denied = {it for it in public if not self._may(identities[self.name(it)], it)}
+        self.doubted -= public - denied
+        # Today's rights do not show that a writer lacked the right under earlier ones.
+        self.lacking = {it for it in denied if self.origins[it].height >= self._policy_height}
 
-    def takes_word_of(self, member: str, fact: Fact) -> bool:
-        """Returns whether the operators of a member may make the change of a fact."""
-        return self._may(IdentityRecord(IdentityName(f"{member}/any"), b"", Role.OPERATOR), fact)
+    def takes_word_of(self, member: str, fact: Fact, certain: Collection[str]) -> bool:
+        """Returns whether a fact counts if a member's log has its event.
+
+        The `certain` members are the importer's and the owner.
+        A writer that is not trusted with the fact may have written its own member's log too.
+        """
+        is_suspect = fact in self.lacking or self.name(fact) in self._devices
+        if is_suspect and member == _member(self.origins[fact]):
+            return False
+        operator = IdentityRecord(IdentityName(f"{member}/any"), b"", Role.OPERATOR)
+        return member in certain or self._may(operator, fact)
 
     def _may(self, writer: IdentityRecord, fact: Fact) -> bool:
         """Applies today's rights, with the custodian of the fact's recording or else its time."""
@@ -107,8 +121,10 @@ class Writers:
         changed_us: dict[tuple[str, str], int] = {}
         owner = ""
         async for update in updates:
-            if update.kind in (None, *_CHANGES_OF_RIGHTS):
+            if update.kind in (None, "hand_over", *_CHANGES_OF_POLICY):
                 changed_us.clear()
+            if update.kind in _CHANGES_OF_POLICY:
+                self._policy_height = update.origin.height
             if update.kind == "transfer_twin":
                 sellers = (it for it, at in self.origins.items() if _member(at) == owner)
                 self.doubted.difference_update(sellers)
@@ -146,8 +162,8 @@ class Vouching:
         for twin_id, writers in new.items():
             twin = self._things[twin_id].twin
             certain = {self._things.member, twin.owner if twin else ""}
-            for fact, member in ((it, each) for it in writers.doubted for each in self._members):
-                if member in certain or writers.takes_word_of(member, fact):
+            for fact, member in product(writers.doubted, self._members):
+                if writers.takes_word_of(member, fact, certain):
                     wanted[member].add((twin_id, fact))
         for member, own in wanted.items():
             for twin_id, fact in own & await self._logged(member, [it.time_us for _, it in own]):
