@@ -166,6 +166,7 @@ def test_an_identity_that_may_erase_only_the_patient_is_warned(site, clinic):
     assert f"twin erase {twins['Device/d1'].id} results" in text
 
 
+@pytest.mark.full
 def test_a_result_moves_away_from_a_patient_whose_details_alone_were_erased(clinic):
     clinic.load(patient(), MISFILED, OWN)
     twin = clinic.twins()["p1"]
