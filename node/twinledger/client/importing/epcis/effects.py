@@ -67,13 +67,13 @@ class Effects:
         self._changes: list[_Change] = []
         self._present = Counter[str]()
 
-    def links(self, things: Things) -> dict[Link, Position]:
-        """Returns the relationships that the files may begin or end."""
+    def links(self, things: Things, *, by_recorded: bool = True) -> dict[Link, Position]:
+        """Returns the relationships that the files may begin or end, also by recorded facts."""
         links: dict[Link, Position] = {}
         for twin_id, own in (*self.stated.items(), *self.withdrawn.items()):
             if twin_id not in things:
                 continue
-            facts = [*things[twin_id].recorded, *own]
+            facts = [*(things[twin_id].recorded if by_recorded else ()), *own]
             emptied = {it.get("relationship"): at for it, at in own.items() if not it.get("target")}
             moves = (it for it in own if it.get("parent") and it.get("action") != "DELETE")
             moved = next((own[each] for each in moves), None)
@@ -101,6 +101,7 @@ class Effects:
             for twin_id, own in self.stated.items()
             for fact in own
         }
+        named = self.links(things, by_recorded=False)
         for link, position in self.links(things).items():
             if link[0] not in things or link[2] not in things:
                 continue  # an event that is withdrawn creates no twin
@@ -109,6 +110,9 @@ class Effects:
             is_declared = source.id in self.withdrawn or target.id in self.withdrawn
             if holds and not (link in stored or link in stated or is_declared):
                 continue  # a person has ended it
+            is_ended_by_recorded = link in stored and not holds and link not in named
+            if is_ended_by_recorded and await self.outcomes.is_made_up(source, name, target):
+                continue  # a person has made it
             if holds != (link in stored) and (loss := await _obstacle(things, link, adds=holds)):
                 staging.add(Loss(loss))
             elif holds:

@@ -119,9 +119,32 @@ class Outcomes:
             is_declared = by_all and not ends.isdisjoint(self._withdrawn)
             passed_over = _NOT_RESTORED if is_declared else _IGNORED
             doubt = _OBEYED if holds != by_trusted else passed_over
-            subject = f"{twin_name(source.id)} {name} {twin_name(target.id)}"
-            self._doubts[doubt].append(f"{subject} (by {self._doubted_writer(*link)})")
+            self._doubt(doubt, *link, self._doubted_writer(*link))
         return holds
+
+    async def is_untrusted(self, thing: Thing, fact: Fact) -> bool:
+        """Returns whether a fact is not in the files, and its writer is known to lack the right."""
+        if fact in self._stated.get(thing.id, ()):
+            return False
+        await self._vouching.read([thing])
+        return fact in self._vouching[thing.id].lacking
+
+    async def is_made_up(self, source: Thing, name: str, target: Thing) -> bool:
+        """Returns whether only writers without the right have named a relationship in facts."""
+        entries = {("relationship", name), ("target", target.id)}
+        naming = [(source, it) for it in source.recorded if entries.issubset(it.entries)]
+        if name == CONTAINS:
+            naming += [(target, it) for it in target.recorded if it.get("parent") == source.id]
+        for each in naming:
+            if not await self.is_untrusted(*each):
+                return False
+        thing, fact = naming[-1]
+        self._doubt(_IGNORED, source, name, target, self._vouching[thing.id].name(fact))
+        return True
+
+    def _doubt(self, doubt: str, source: Thing, name: str, target: Thing, writer: str) -> None:
+        subject = f"{twin_name(source.id)} {name} {twin_name(target.id)}"
+        self._doubts[doubt].append(f"{subject} (by {writer})")
 
     def _doubted_writer(self, source: Thing, name: str, target: Thing) -> str:
         """Names the writer of the latest doubted fact about a relationship."""

@@ -53,13 +53,16 @@ class Packing:
         inner = {it for each in twin_ids for it in self.parts(each)}
         return [each for each in twin_ids if each not in inner] or [*twin_ids[:1]]
 
-    def has_changed(self, twin_ids: Iterable[str], time_us: int) -> bool:
+    async def has_changed(self, twin_ids: Iterable[str], time_us: int) -> bool:
         """Returns whether an event after a time has packed or unpacked one of some twins."""
-        return any(
-            fact.time_us > time_us
-            and fact.get("relationship") == CONTAINS
-            and fact.get("action") != "OBSERVE"
-            for twin_id in twin_ids
-            if twin_id in self._things
-            for fact in self._effects.outcomes.facts(self._things[twin_id])
-        )
+        outcomes = self._effects.outcomes
+        for thing in (self._things[each] for each in twin_ids if each in self._things):
+            for fact in outcomes.facts(thing):
+                is_move = fact.get("relationship") == CONTAINS and fact.get("action") != "OBSERVE"
+                if (
+                    is_move
+                    and fact.time_us > time_us
+                    and not await outcomes.is_untrusted(thing, fact)
+                ):
+                    return True
+        return False

@@ -219,7 +219,7 @@ class Shipments:
         if self._open_count + len(self._offers) >= OPEN_MAX:
             raise _NoHandOverError(f"a member can have {OPEN_MAX} open offers; import again later")
         parts = packing.parts(twin_id)
-        if packing.has_changed([twin_id, *parts], event.time_us):
+        if await packing.has_changed([twin_id, *parts], event.time_us):
             raise _NoHandOverError("it was packed or unpacked since; hand it over yourself")
         await self._check_parts(client, offer, parts, comparison)
         self._offers[twin_id] = offer
