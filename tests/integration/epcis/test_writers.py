@@ -203,17 +203,17 @@ def test_a_cumulative_file_with_a_later_event_reads_no_writers(site, load, monke
     assert disposition(site, box_id) == "sold"
 
 
-@pytest.mark.parametrize("is_of_child", [False, True])
-def test_a_fact_without_the_right_ends_no_relationship_of_a_person(site, load, is_of_child):
+@pytest.mark.parametrize(("is_of_child", "options"), [(False, {}), (True, {}), (False, PRIVATE)])
+def test_a_doubted_fact_ends_no_relationship_of_a_person(site, load, is_of_child, options):
     (pallet, pallet_id), (box, box_id), (crate, _) = new_box(), new_box(), new_box()
     true = packing(12, crate, box) if is_of_child else packing(12, pallet, action="DELETE")
-    load(event(3, epcList=[pallet, box]), true)
+    load(event(3, epcList=[pallet, box]), true, **options)
     site.client().twins.relate(pallet_id, "contains", box_id)
     if is_of_child:
         forge(site, box_id, {"action": "ADD", "parent": pallet_id})
     else:
         forge(site, pallet_id, {"action": "ADD", "relationship": "contains", "target": box_id})
-    assert "by polar/admin" in doubts(load(true, by="maker/admin"))
+    assert "is ignored" in doubts(load(true, by="maker/admin", **options))
     assert related(site, pallet_id) == {box_id}
 
 

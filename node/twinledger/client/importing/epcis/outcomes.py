@@ -130,13 +130,14 @@ class Outcomes:
         return fact in self._vouching[thing.id].lacking
 
     async def is_made_up(self, source: Thing, name: str, target: Thing) -> bool:
-        """Returns whether only writers without the right have named a relationship in facts."""
+        """Returns whether only doubted facts have named a relationship in facts."""
         entries = {("relationship", name), ("target", target.id)}
         naming = [(source, it) for it in source.recorded if entries.issubset(it.entries)]
         if name == CONTAINS:
             naming += [(target, it) for it in target.recorded if it.get("parent") == source.id]
-        for each in naming:
-            if not await self.is_untrusted(*each):
+        for thing, fact in naming:
+            await self._vouching.read([thing])
+            if fact not in self._vouching[thing.id].doubted:
                 return False
         thing, fact = naming[-1]
         self._doubt(_IGNORED, source, name, target, self._vouching[thing.id].name(fact))
