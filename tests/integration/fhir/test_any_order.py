@@ -56,7 +56,6 @@ def stored_samples(clinic):
     )
 
 
-@pytest.mark.filterwarnings("ignore:.*were erased, if there were any")
 @pytest.mark.parametrize("seed", [0, *only_full([1, 2, 3])])
 def test_the_newest_version_of_each_result_counts_whatever_the_order(clinic, seed):
     chance = random.Random(seed)

@@ -11,7 +11,7 @@ from twinledger.client.content.fhir import logs
 from twinledger.client.content.fhir.dossiers import Dossier
 from twinledger.client.content.fhir.register import Register
 from twinledger.client.correcting.corrector import SeriesCorrector
-from twinledger.client.importing.fhir.leftovers import Destroyer
+from twinledger.client.importing.fhir import steps
 
 INSURER = ["member:insurer"]
 MISFILED = observation(note=[{"text": "accession 99"}])
@@ -193,7 +193,7 @@ def test_a_result_that_moves_within_one_import_never_reaches_the_former_patient(
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("step", [(SeriesCorrector, "run"), (Destroyer, "run")])
+@pytest.mark.parametrize("step", [(SeriesCorrector, "run"), (steps, "destroy_leftovers")])
 def test_the_same_file_completes_an_interrupted_move(clinic, monkeypatch, step):
     async def fail(*_):
         raise LedgerError(Code.CONNECTION_LOST)
@@ -213,7 +213,11 @@ def test_the_same_file_completes_an_interrupted_move(clinic, monkeypatch, step):
 def test_an_old_file_does_not_bring_back_a_result_of_a_patient_who_was_erased(clinic):
     clinic.load(MISFILED)
     clinic.load(MOVED)
-    clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
+    former, content = clinic.twins()["p1"], clinic.ledger.content
+    series = f"telemetry/{former.private_series[0].name}"
+    erasure_warnings(clinic.ledger, former.id, series)
+    content.share(former.id, series, ["member:clinic"], make_private=True)
+    content.erase(clinic.twins()["p2"].id, everything=True)
     assert clinic.plan(MISFILED, skip_refused=True).new.total == 0
 
 

@@ -1,18 +1,20 @@
 """Nothing of an erased patient stays in another twin: no moved number, and no Observation."""
 
-from datetime import datetime
+import json
+import re
+from types import SimpleNamespace
 
 import pytest
 
-from tests.support.cli.user import User
-from tests.support.exchange.fhir import NINE, code, observation, patient
+from tests.support.cli.pages import DOCS
+from tests.support.cli.user import User, printed
+from tests.support.exchange.fhir import NINE, bundle, observation, patient
 from tests.support.exchange.fhir_clinic import erasure_warnings, every_version
 from tests.support.lengths import only_full
-from twinledger.client import Code, LedgerError, LedgerWarning, Permission, Role
-from twinledger.client.delivery.private.single import PrivateWrite
+from twinledger.client import Code, LedgerError, Permission, Role
+from twinledger.client.content.fhir import register
+from twinledger.client.importing.fhir import filing, steps
 from twinledger.ledger.catalogue.steps import Step
-
-pytestmark = pytest.mark.filterwarnings("ignore:.*were erased, if there were any")
 
 INSURER = ["member:insurer"]
 MISFILED = observation(value=777)
@@ -26,89 +28,105 @@ def corrected_numbers(ledger, twin):
     return [change.old for each in corrections for it in each for change in it.changes]
 
 
-def test_a_moved_number_leaves_the_former_patients_series_whose_own_results_stay(site, clinic):
-    earlier = observation(value=776, status="preliminary", code=code("2339-0"))
-    clinic.load(earlier, OWN, observation("o3", 5, code=code("2339-0")), readers=INSURER)
-    clinic.load(MISFILED | {"status": "amended", "meta": {"versionId": "2"}}, readers=INSURER)
-    clinic.load(MOVED | {"meta": {"versionId": "3"}})
-    twin = clinic.twins()["p1"]
-    assert corrected_numbers(site.client("insurer"), twin) == []
-    assert (clinic.samples(), clinic.samples("p2")) == ([(8, 5), (9, 70)], [(8, 777)])
-    readers = {each.bindings[-1].present_readers for each in twin.private_series}
-    assert readers == {("member:clinic", "member:insurer")}
-    assert erasure_warnings(clinic.ledger, clinic.twins()["p2"].id) == []
-    amended = observation("o2", 71, effectiveDateTime=NINE, status="amended")
-    clinic.load(amended, observation("o4", 50), readers=INSURER)
-    assert clinic.samples() == [(8, 5), (8, 50), (9, 71)]
+def steps_of_the_manual(**values):
+    """Returns the words of the commands that destroy a moved number."""
+    section = (DOCS / "fhir.md").read_text().partition("### A moved number")[2].partition("\n## ")
+    commands = re.findall(r"^\| `twinledger ([^`]+)`", section[0], re.MULTILINE)
+    return [re.sub("[A-Z]{4,}", lambda it: values[it[0]], each).split() for each in commands]
 
 
-@pytest.mark.parametrize("is_back", [False, pytest.param(True, marks=pytest.mark.full)])
-def test_the_next_import_of_a_result_fills_the_series_that_its_interrupted_move_has_erased(
-    clinic, monkeypatch, is_back
+@pytest.mark.filterwarnings("ignore:.*were erased, if there were any")
+def test_the_manuals_steps_destroy_a_moved_number_and_bring_back_the_own_results(
+    site, clinic, monkeypatch
+):
+    monkeypatch.chdir(clinic.folder)
+    known_by_url = "https://lab.example/Observation/o3", observation(None, 5)
+    (file := clinic.folder / "in.json").write_text(json.dumps(bundle(MISFILED, OWN, known_by_url)))
+    clinic.load(file, readers=INSURER)
+    plan = clinic.load(MOVED, readers=INSURER)
+    assert (plan.warnings, "corrections keep their numbers" in str(plan)) == ((), True)
+    twin, insurer, user = clinic.twins()["p1"], site.client("insurer"), User()
+    name, profile = twin.private_series[0].name, ("--profile", site.profile_file())
+    assert corrected_numbers(insurer, twin) == [777]
+    assert not insurer.twins.samples(twin.id, name).gaps
+
+    erasure = "twin", "erase", clinic.twins()["p2"].id, "--all", "--yes", *profile
+    output = user.fail("BAD_REQUEST", *erasure)
+    assert "can then be brought back (docs/fhir.md#a-moved-number)" in output
+    values = {"FORMER": twin.id, "SERIES": name, "READERS": INSURER[0], "SOURCE": clinic.source}
+    commands = steps_of_the_manual(**values)
+    assert printed(Step.ERASE_CONTENT, output)[:4] == commands[0]
+    for words in commands:
+        user.type(*words, *profile, text="y\n")
+    assert "Warning" not in user.type(*erasure)
+    assert sorted(insurer.twins.samples(twin.id, name).values) == [5, 70]
+    assert corrected_numbers(insurer, twin) == []
+    clinic.load(observation("o2", 71, effectiveDateTime=NINE, status="amended"), readers=INSURER)
+    assert clinic.samples() == [(8, 5), (9, 71)]
+
+
+@pytest.mark.parametrize(
+    ("name", "is_interrupted"),
+    [("", False), *(pytest.param(it, True, marks=pytest.mark.full) for it in ("", "details"))],
+)
+def test_a_result_that_moves_to_an_erased_patient_is_destroyed_and_stored_nowhere(
+    clinic, monkeypatch, name, is_interrupted
 ):
     async def fail(*_):
         raise LedgerError(Code.CONNECTION_LOST)
 
-    clinic.load(MISFILED, OWN)
-    with monkeypatch.context() as patch:
-        patch.setattr(PrivateWrite, "send", fail)
-        with pytest.raises(LedgerError, match="IMPORT_INCOMPLETE"):
-            clinic.load(MOVED)
-    with pytest.raises(LedgerError, match="repeat that import"):
-        clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
-    clinic.load(MISFILED | {"status": "amended"} if is_back else MOVED, on_conflict="write")
-    assert clinic.samples() == [(8, 777)] * is_back + [(9, 70)]
+    clinic.load(MISFILED, OWN, patient("p2"))
+    former, erased_id = clinic.twins()["p1"], clinic.twins()["p2"].id
+    clinic.ledger.content.erase(erased_id, name, everything=not name)
+    version = clinic.ledger.twins.get(erased_id).version
+    if is_interrupted:
+        with monkeypatch.context() as patch:
+            patch.setattr(steps, "destroy_leftovers", fail)
+            with pytest.raises(LedgerError, match="IMPORT_INCOMPLETE"):
+                clinic.load(MOVED)
+        assert "777" in every_version(clinic.ledger, former.id)
+    (warning,) = clinic.load(MOVED).warnings
+    assert f"twin erase {former.id} telemetry/{former.private_series[0].name} " in warning
+    assert clinic.samples() == [(9, 70)]
+    assert "777" not in every_version(clinic.ledger, former.id)
+    assert clinic.ledger.twins.get(erased_id).version == version
+    assert clinic.plan(MISFILED, MOVED, skip_refused=True).new.total == 0
 
 
 @pytest.mark.full
-def test_a_second_move_brings_back_no_sample_that_somebody_has_withdrawn(clinic):
-    clinic.load(MISFILED, OWN, observation("o3", 5))
-    clinic.load(MOVED)
-    twin, nine = clinic.twins()["p1"], datetime.fromisoformat(NINE)
-    clinic.ledger.twins.withdraw(twin.id, twin.private_series[0].name, nine, reason="loose")
-    with pytest.warns(LedgerWarning, match="keep the number"):
-        clinic.load(MOVED | {"id": "o3"})
-    assert clinic.samples() == []
+def test_of_versions_about_an_erased_and_another_patient_the_newer_counts(clinic):
+    clinic.load(MISFILED | {"status": "amended"}, patient("p2"))
+    clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
+    older, newer = MOVED | {"status": "final"}, MOVED | {"id": "o2"}
+    clinic.load(older, newer, MISFILED | {"id": "o2"})
+    assert clinic.samples() == [(8, 777)]
 
 
-def correct_by_hand(ledger, twin_id, series):
-    ledger.twins.correct(twin_id, series, datetime.fromisoformat(NINE), 72, reason="typo")
+def test_a_full_export_that_still_names_an_erased_patient_changes_nothing(clinic):
+    edited = observation("o9", of="Patient/p2")
+    naming = edited | {"performer": [P1]}
+    clinic.load(patient(), naming)
+    clinic.load(edited, on_conflict="write")
+    assert erasure_warnings(clinic.ledger, clinic.twins()["p1"].id) == []
+    assert clinic.load(naming).new.total == 0
+    with pytest.raises(LedgerError, match="IMPORT_CONFLICT"):
+        clinic.load(observation("o9", 62, of="Patient/p2", performer=[P1]))
 
 
-def record_by_hand(ledger, twin_id, series):
-    ledger.twins.record(twin_id, {series: [(datetime.fromisoformat("2026-03-01T10:00Z"), 1)]})
+def test_an_erasure_finds_a_contained_reference_that_an_older_index_lacks(clinic, monkeypatch):
+    def older_line(value, **options):
+        is_line = isinstance(value, dict)
+        return json.dumps(
+            {it: value[it] for it in ("twin", "names")} if is_line else value, **options
+        )
 
-
-def share_from_now_on(ledger, twin_id, series):
-    ledger.access.grant(twin_id, INSURER[0], [Permission.READ])
-    ledger.content.share(twin_id, f"telemetry/{series}", INSURER)
-
-
-@pytest.mark.parametrize(
-    ("change", "samples"),
-    [
-        (correct_by_hand, [(9, 72)]),
-        pytest.param(record_by_hand, [(9, 70), (10, 1)], marks=pytest.mark.full),
-        pytest.param(share_from_now_on, [(9, 70)], marks=pytest.mark.full),
-    ],
-)
-def test_a_series_that_the_files_cannot_restore_is_erased_by_hand_before_the_patient(
-    site, clinic, change, samples
-):
-    clinic.load(MISFILED, OWN)
-    twin = clinic.twins()["p1"]
-    name, content = twin.private_series[0].name, clinic.ledger.content
-    change(clinic.ledger, twin.id, name)
-    with pytest.warns(LedgerWarning, match=f"twin erase {twin.id} telemetry/{name} "):
-        clinic.load(MOVED)
-    assert clinic.samples() == samples
-    erasure = "twin", "erase", clinic.twins()["p2"].id, "--all", "--profile", site.profile_file()
-    output = User().fail("BAD_REQUEST", *erasure, "--yes")
-    assert "Observations stay" in User().follow(Step.ERASE_CONTENT, output, answer="y\n")
-    assert "Warning" not in User().type(*erasure, "--yes")
-    content.share(twin.id, f"telemetry/{name}", ["member:clinic"], make_private=True)
-    clinic.load(clinic.export("out.ndjson")[0])
-    assert (clinic.samples(), corrected_numbers(clinic.ledger, twin)) == ([(9, 70)], [])
+    specimen = {"resourceType": "Specimen", "id": "s", "subject": P1}
+    with monkeypatch.context() as patch:
+        patch.setattr(register, "json", SimpleNamespace(dumps=older_line, loads=json.loads))
+        patch.setattr(filing, "_indexed", lambda _, resource: resource.aliases)
+        clinic.load(patient(), observation(None, of="Device/d1", contained=[specimen]))
+    with pytest.raises(LedgerError, match="name this patient"):
+        clinic.ledger.content.erase(clinic.twins()["p1"].id, everything=True)
 
 
 @pytest.mark.parametrize(
@@ -127,7 +145,8 @@ def test_a_patient_is_erased_only_once_no_observation_names_that_patient(clinic,
     clinic.load(observation("o9", None, of=of, status="entered-in-error"))
     assert "Patient/p1" not in every_version(clinic.ledger, other)
     assert clinic.samples(of.removeprefix("Patient/")) == [(8, 5)]
-    assert erasure_warnings(clinic.ledger, twin_id) == []
+    texts = erasure_warnings(clinic.ledger, twin_id)  # a result with a focus is in no series
+    assert [f"corrections of {other} keep" in it for it in texts] == [True] * ("note" in elements)
     plan = clinic.plan(naming, naming | {"id": "o10"}, skip_refused=True)
     assert (plan.new.total, "erased" in plan.refusals[0].cause) == (0, True)
 
@@ -145,13 +164,16 @@ def test_a_version_that_names_the_same_patients_or_another_practitioner_destroys
 
 
 @pytest.mark.full
-def test_two_patients_who_name_each_other_can_be_erased(clinic):
-    of_p2 = observation("o2", of="Patient/p2", performer=[P1])
-    clinic.load(observation(performer=[{"reference": "Patient/p2"}]), of_p2)
-    first, second = (clinic.twins()[each].id for each in ("p1", "p2"))
-    (text,) = erasure_warnings(clinic.ledger, first)
+def test_patients_who_name_each_other_in_a_ring_can_be_erased(clinic):
+    for own, named in (("p1", "p2"), ("p2", "p3"), ("p3", "p1")):
+        performer = [{"reference": f"Patient/{named}"}]
+        clinic.load(patient(own), observation(None, of=f"Patient/{own}", performer=performer))
+    first, second, third = (clinic.twins()[each].id for each in ("p1", "p2", "p3"))
+    with pytest.raises(LedgerError, match=f"twin erase {third} results"):
+        clinic.ledger.content.erase(first, everything=True)
+    (text,) = erasure_warnings(clinic.ledger, third, "results")
     assert f"twin erase {second} results" in text
-    assert erasure_warnings(clinic.ledger, second) == []
+    assert [erasure_warnings(clinic.ledger, each) for each in (first, second)] == [[], []]
 
 
 @pytest.mark.full

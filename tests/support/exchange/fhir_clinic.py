@@ -52,9 +52,7 @@ class Clinic:
         """Returns the hour of the day and the value of all samples of a patient."""
         twin = self.twins()[patient_id]
         series = (self.ledger.twins.samples(twin.id, each.name) for each in twin.private_series)
-        with warnings.catch_warnings():
-            warnings.filterwarnings("ignore", ".*were erased, if there were any", LedgerWarning)
-            return sorted((us // 3_600_000_000 % 24, it) for each in series for us, it in each)
+        return sorted((us // 3_600_000_000 % 24, it) for each in series for us, it in each)
 
     def export(self, name: str, ledger: SyncLedger | None = None) -> tuple[Path, dict[str, int]]:
         """Returns the file, and what it leaves out."""

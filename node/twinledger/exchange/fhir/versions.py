@@ -55,6 +55,12 @@ def relation(
     return doubt or (Relation.UNORDERED, Relation.NEWER, Relation.OLDER)[order]
 
 
+def differ_only_in_mentions(first: Resource, second: Resource) -> bool:
+    """Returns whether two Observations agree, but for the elements that may name other people."""
+    blank = dict.fromkeys(("focus", "performer", "note", "extension", "contained", "text"))
+    return _essence(first.content | blank) == _essence(second.content | blank)
+
+
 def _essence(content: dict[str, Any]) -> str:
     """Returns all but the id and the link to the subject, which senders and exports make up."""
     subject = content.get("subject", {})

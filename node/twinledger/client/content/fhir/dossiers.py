@@ -118,18 +118,17 @@ class Dossier:
         versions.append(version)
         log.added[version.line()] = None
 
+    def stored_of(self, name: str) -> list[Version]:
+        """Returns the versions of a name that have a resource."""
+        return [each for each in self.versions.get(name, ()) if each.resource]
+
     def moved_here(self) -> list[str]:
         """Returns the names of the Observations of which other twins have had versions."""
         return [
             name
             for name, each in self.versions.items()
-            if each[-1].resource and sum(bool(it.resource) for it in each) < each[-1].revision
+            if each[-1].resource and len(self.stored_of(name)) < each[-1].revision
         ]
-
-    def has_moved(self, version: Version) -> bool:
-        """Returns whether an Observation left this twin after a version, even if it is back."""
-        versions = self.versions[version.name]
-        return any(each.resource is None for each in versions[versions.index(version) :])
 
     def leftovers(
         self, names: Iterable[str], patients_of: Callable[[Resource], set[str]]
@@ -146,7 +145,7 @@ class Dossier:
             leftovers += (
                 each
                 for each in versions[:-1]
-                if each.resource and (self.has_moved(each) or patients_of(each.resource) - named)
+                if each.resource and (newest is None or patients_of(each.resource) - named)
             )
         return leftovers
 

@@ -24,7 +24,7 @@ from twinledger.twins.content.rights import holders_of
 _TWIN_ID: Final = re.compile(rf"{PREFIX}([^:]+)(?::([a-z0-9]+))?-(patient|device)-[0-9a-f]{{20}}")
 _SERIES_ALONE: Final = (
     "this twin's own Observations stay in its files, and can fill the series again"
-    " (docs/fhir.md#amended-results)."
+    " (docs/fhir.md#a-moved-number)."
 )
 
 

@@ -41,6 +41,7 @@ class Register:
         is_new: Whether the ledger lacks the key.
         readers: The readers of both.
         log: The index: for each twin, the pseudonyms of the names that lead to it.
+        incomplete: The twins with a line that lacks the references in contained resources.
     """
 
     def __init__(self, member: str, source: str, new_key: str = "") -> None:
@@ -52,6 +53,7 @@ class Register:
         self.is_new: bool = True
         self.readers: tuple[str, ...] = (f"member:{member}",)
         self.log: Log = Log("index")
+        self.incomplete: set[str] = set()
         self._twins: dict[str, tuple[str, ...]] = {}
         self._added = defaultdict[str, list[str]](list)
 
@@ -75,6 +77,8 @@ class Register:
             for line in (json.loads(each) for _, each in lines):
                 for name in line["names"]:
                     self._twins[name] = (*self._twins.get(name, ()), str(line["twin"]))
+                if "contained" not in line:
+                    self.incomplete.add(str(line["twin"]))
         except (ValueError, TypeError, KeyError, RecursionError):
             raise damaged(f"the index of {self.twin_id}") from None
 
@@ -135,4 +139,5 @@ class Register:
         for twin_id, added in self._added.items():
             rest = iter(added)
             while names := [*islice(rest, _NAMES_PER_LINE)]:
-                self.log.added[json.dumps({"twin": twin_id, "names": names})] = None
+                line = {"twin": twin_id, "names": names, "contained": True}
+                self.log.added[json.dumps(line)] = None

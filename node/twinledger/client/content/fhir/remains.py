@@ -25,6 +25,7 @@ from twinledger.client.content.selecting import records_named
 from twinledger.client.content.series import TOP
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
+from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.corrected_hours import sample_identity
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
@@ -50,7 +51,7 @@ _LINKED: Final = _Kind(
 )
 _OBSERVED: Final = _Kind(
     "Observations of {} name this patient",
-    "Import a newer version of each without this patient, which destroys the others"
+    "If they have an id or identifier, import a newer version of each without this patient"
     " (docs/fhir.md#share-and-erase). Or erase all results of that twin: {}.",
 )
 _NAMED: Final = _Kind(
@@ -70,8 +71,9 @@ _MOVING: Final = _Kind(
     "To destroy them there, repeat that import first. Or erase all results of that twin: {}.",
 )
 MOVED: Final = _Kind(
-    "the corrections of {} keep the number of a result that has moved away",
-    "It goes only with that series: {}.",
+    "the corrections of {} keep the number of a result that has changed its patient",
+    "It goes only with that series: {}. That twin's own results can then be brought back"
+    " (docs/fhir.md#a-moved-number).",
 )
 
 
@@ -93,6 +95,8 @@ class Search:
         self._obstacles = defaultdict[_Kind, set[tuple[str, str]]](set)
         """Likewise for those that must go first."""
         self._unread: list[str] = []
+        self._may_be_awaited = False
+        """Whether another patient's erasure may wait for this one, which then must not wait."""
 
     async def run(self, twin: Twin, folders: Sequence[str]) -> None:
         """Searches the other twins for the erasure of some folders of one."""
@@ -110,6 +114,8 @@ class Search:
             for twin_id in sorted(formers - {twin.id}):
                 with suppress_codes(Code.TWIN_NOT_FOUND):
                     await self._check_former(await self._twin(twin_id), moved)
+            named = {it for each in own.resources() for it in register.patients_of(each)}
+            self._may_be_awaited = DETAILS not in folders and bool(named - {twin.id})
             is_whole = DETAILS in folders or not parts_of(twin, DETAILS)
             await self._find_mentions(own, names, FOLDERS if is_whole else (RESULTS,))
         except LedgerError as error:
@@ -117,8 +123,6 @@ class Search:
 
     async def keeps_moved_number(self, twin: Twin, series: str) -> bool:
         """Returns whether a series surely has the number of a result that has moved away."""
-        if not any(each.erased for each in parts_of(twin, RESULTS)):
-            return False
         try:
             await self._read_register()
             return series in await self._keeping(twin, await self._dossier(twin, [RESULTS]))
@@ -143,7 +147,7 @@ class Search:
 
     async def _check_former(self, twin: Twin, names: Collection[str]) -> None:
         dossier = await self._dossier(twin, [RESULTS])
-        if any(it.resource for each in names for it in dossier.versions.get(each, ())):
+        if any(map(dossier.stored_of, names)):
             await self._note(_MOVING, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
         else:
             for each in await self._keeping(twin, dossier):
@@ -153,7 +157,8 @@ class Search:
 
     async def _keeping(self, twin: Twin, dossier: Dossier) -> list[str]:
         """Returns the series in which an import corrected a number that no stored version has."""
-        if dossier.unreadable or self._register.is_new:
+        has_lost = any(each.erased for each in parts_of(twin, RESULTS))
+        if not has_lost or dossier.unreadable or self._register.is_new:
             return []
         stored, keeping = defaultdict[str, set[bytes]](set), []
         for it in (result for each in dossier.resources() for result in each.results):
@@ -174,26 +179,36 @@ class Search:
         links = {it for each in own.resources() if each.kind == PATIENT for it in each.links}
         linked = _twins_named(register, links) if DETAILS in folders else set()
         others = {it for each in names for it in register.twins_with(MENTION + each)}
-        for twin_id in sorted((linked | others) - {own.twin_id}):
+        for twin_id in sorted(
+            (linked | others | await self._unindexed(own.twin_id)) - {own.twin_id}
+        ):
             with suppress_codes(Code.TWIN_NOT_FOUND):
                 twin = await self._twin(twin_id)
                 if twin_id in linked and not all(each.erased for each in twin.contents):
                     self._remains[_LINKED].add((twin_id, "--all"))
                     continue
                 dossier = await self._dossier(twin, folders)
-                await self._check_observations(twin, dossier, own, names)
+                await self._check_observations(twin, dossier, own.twin_id, names)
                 await self._check_details(twin, dossier, own.twin_id, names)
+                for each in await self._keeping(twin, dossier) if twin_id in others else ():
+                    self._remains[MOVED].add((twin_id, TOP + each))  # it may be that twin's own
+
+    async def _unindexed(self, twin_id: str) -> set[str]:
+        """Returns all twins of the same source, if the index may lack some of their references."""
+        source = _source_of(twin_id)
+        if source not in map(_source_of, self._register.incomplete):
+            return set()
+        request = twin_requests.listing(f"{source}-", self._register.member, "", False, "")
+        return {it.id async for it in self._reads.summaries(request) if _source_of(it.id) == source}
 
     async def _check_observations(
-        self, twin: Twin, dossier: Dossier, own: Dossier, names: set[str]
+        self, twin: Twin, dossier: Dossier, patient_id: str, names: set[str]
     ) -> None:
-        """Two patients who name each other do not wait for each other."""
         observations = (each for each in dossier.resources() if each.kind == OBSERVATION)
         if naming := [each for each in observations if not names.isdisjoint(each.mentions)]:
-            patients_of = self._register.patients_of
-            is_sure = any(own.twin_id in patients_of(each) for each in naming)
-            is_mutual = any(twin.id in patients_of(each) for each in own.resources())
-            erasures = _erasures(twin, f"file/{RESULTS}") if is_sure and not is_mutual else []
+            is_sure = any(patient_id in self._register.patients_of(each) for each in naming)
+            must_wait = is_sure and not self._may_be_awaited
+            erasures = _erasures(twin, f"file/{RESULTS}") if must_wait else []
             await self._note(_OBSERVED, twin, RESULTS, erasures)
 
     async def _check_details(
@@ -284,6 +299,10 @@ def _names_of(patient: Dossier) -> set[str]:
         elif each.kind == PATIENT:
             names |= {each.name, *each.aliases}
     return names - {""}
+
+
+def _source_of(twin_id: str) -> str:
+    return twin_id.rsplit("-", 2)[0]
 
 
 def _twins_named(register: Register, names: set[str]) -> set[str]:

@@ -5,5 +5,5 @@ The resources themselves are the truth, in private files of each Patient's or De
 then makes the series agree.
 
 Read in this order: ``steps``, ``filing`` (where each resource goes), ``series`` (samples and
-corrections), ``updates`` (the sending) and ``leftovers`` (what a move leaves behind).
+corrections) and ``updates`` (the sending).
 """

@@ -5,16 +5,25 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
-from twinledger.client.content.fhir.dossiers import RESULTS, Dossier, Version, folder_of
+from twinledger.client.content.fhir.dossiers import (
+    RESULTS,
+    Dossier,
+    Version,
+    folder_of,
+    measures_of,
+)
 from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.content.fhir.register import MENTION, Register
+from twinledger.client.content.fhir.remains import MOVED, sentences
+from twinledger.client.content.series import TOP
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.plan import OnConflict
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, Subject
 from twinledger.exchange.fhir.results import is_void
-from twinledger.exchange.fhir.versions import Relation, relation
+from twinledger.exchange.fhir.versions import Relation, differ_only_in_mentions, relation
 from twinledger.exchange.records import Fate, Item
+from twinledger.inputs.findings import Finding
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 _NO_SUBJECT: Final = "the Observation's subject is no Patient or Device"
@@ -150,24 +159,30 @@ class Filing:
     def _fault(self, located: Located) -> str:
         """Returns why a resource cannot even be compared, if so."""
         dossier, resource = self._dossiers[located.twin_id], located.entry.resource
-        others = [self._dossiers[each] for each in located.others]
-        if dossier.is_erased or (
-            resource.kind != OBSERVATION and any(it.is_erased for it in others)
-        ):
-            return _ERASED
-        if _has_left(dossier, located.name) and any(each.is_erased for each in others):
-            return _ERASED  # nothing is left to tell that this version is outdated
+        others = [self._dossiers[each] for each in self._register.twins_with(located.name)]
         if resource.kind != OBSERVATION:
             others = []
-        elif located.twin_id in self._doubtful:
+        if any(it.unreadable or (it.twin and it.twin.partial) for it in (dossier, *others)):
+            return _UNREADABLE
+        if self._is_erased(located, others):
+            return _ERASED
+        if resource.kind == OBSERVATION and located.twin_id in self._doubtful:
             return _OF_DOUBTFUL
         if (base := resource.twin_base) and self._bases(located.twin_id) - {base}:
             self._doubtful |= {located.twin_id} if resource.kind != OBSERVATION else set()
             return Relation.ANOTHER.value
-        if any(it.unreadable or (it.twin and it.twin.partial) for it in (dossier, *others)):
-            return _UNREADABLE
         latest_us = self._comparison.compared_at_us + SAMPLE_LEAD_US_MAX
         return _FUTURE if any(it.time_us > latest_us for it in resource.results) else ""
+
+    def _is_erased(self, located: Located, others: Iterable[Dossier]) -> bool:
+        """Returns whether a resource is an erased patient's, and no other twin has to lose it."""
+        dossier, name = self._dossiers[located.twin_id], located.name
+        if located.entry.resource.kind != OBSERVATION:
+            return any(self._dossiers[it].is_erased for it in (located.twin_id, *located.others))
+        if any(it.stored_of(name) for it in others if it is not dossier):
+            return False
+        # If it has left and is nowhere, nothing can tell that this version is outdated.
+        return dossier.is_erased or (_has_left(dossier, name) and not dossier.stored_of(name))
 
     def _file(self, located: Located) -> Fate:
         entry, name, twin_id = located[:3]
@@ -183,8 +198,11 @@ class Filing:
         # After an interruption, an Observation that moves may be in both twins or in neither.
         former = [each for each in twin_ids[1:] if self._has(each, name)]
         is_new = outcome is not Relation.SAME or not self._has(twin_id, name)
+        is_erased = self._dossiers[twin_id].is_erased
         is_closed = any(self.obstacle(each, RESULTS) == _CLOSED for each in former)
-        if cause := _CLOSED * is_closed or (self._hindrance(located) if is_new else ""):
+        if cause := _CLOSED * is_closed or (
+            self._hindrance(located) if is_new and not is_erased else ""
+        ):
             return self._refuse(located, cause)
         is_repeated, revision = (
             name in self.filed.get(twin_id, ()),
@@ -192,8 +210,11 @@ class Filing:
         )
         for each in former:
             self._dossiers[each].add(Version(name, revision + is_new, None))
-        for each in twin_ids:
+        for each in twin_ids[is_erased:]:
             self.filed[each][name] = entry
+        if is_erased:
+            self._warn_of_numbers(name, twin_ids[1:])
+            return Fate.CORRECTIONS
         if not is_new:
             return Fate.MERGED if is_repeated else Fate.PRESENT
         self._dossiers[twin_id].add(Version(name, revision + 1, entry.resource))
@@ -202,6 +223,20 @@ class Filing:
         if entry.resource.kind != OBSERVATION and len(located.others) == 1:
             self.patients[twin_id] = located.others[0]
         return Fate.CORRECTIONS if known else Fate.NEW
+
+    def _warn_of_numbers(self, name: str, twin_ids: Iterable[str]) -> None:
+        """No erasure is to come that would ask for the numbers of an erased patient's result."""
+        names = {
+            (twin_id, TOP + self._register.series_of(twin_id, each))
+            for twin_id in twin_ids
+            for each in measures_of(self._dossiers[twin_id].stored_of(name))
+        }
+        if names:
+            text = "a result moves to an erased patient, and is not stored, but {}. {}"
+            finding = Finding(
+                "STILL_STORED", text.format(*sentences(MOVED, names)), twin=min(names)[0]
+            )
+            self._comparison.warnings += [finding] * (finding not in self._comparison.warnings)
 
     def _relation(self, located: Located, known: Sequence[tuple[str, Resource]]) -> Relation:
         """Compares a resource with its known versions, each of which comes after its twin."""
@@ -212,11 +247,15 @@ class Filing:
             has_moved = known[-1][0] != it.twin_id
             return relation(it.entry.resource, versions, has_moved=has_moved, is_back=is_back)
 
-        outcome = compared(located)
+        outcome, resource = compared(located), located.entry.resource
+        if outcome is Relation.UNORDERED and self._names_erased(resource):
+            # The sender still has the version from which the reference was taken out here.
+            is_edited = differ_only_in_mentions(resource, versions[-1])
+            outcome = Relation.OLDER if is_edited else outcome
         is_written = self._comparison.on_conflict is OnConflict.WRITE
         # Of the versions in one import the last wins, so a second import must not write them again.
         if is_written and outcome in _CONFLICTS and compared(last) is Relation.SAME:
-            is_known = any(each.json == located.entry.resource.json for each in versions)
+            is_known = any(each.json == resource.json for each in versions)
             return (
                 Relation.OLDER if is_known or last.entry.resource.kind == OBSERVATION else outcome
             )
@@ -248,14 +287,17 @@ class Filing:
     def _hindrance(self, located: Located) -> str:
         """Returns why a resource's twin does not take it, if so."""
         resource, twin_id = located.entry.resource, located.twin_id
-        named = self._register.patients_of(resource) if resource.kind == OBSERVATION else ()
-        if any(each.is_erased for each in filter(None, map(self._dossiers.get, named))):
+        if self._names_erased(resource):
             return _NAMES_ERASED
         if erased := self._erased_series(twin_id):
             measures = filter(None, (each.measure for each in resource.results))
             if any(self._register.series_of(twin_id, each) in erased for each in measures):
                 return _SERIES_ERASED
         return self.obstacle(twin_id, folder_of(resource.kind))
+
+    def _names_erased(self, resource: Resource) -> bool:
+        named = self._register.patients_of(resource) if resource.kind == OBSERVATION else ()
+        return any(each.is_erased for each in filter(None, map(self._dossiers.get, named)))
 
     def _bases_of(self, twin_id: str) -> set[str]:
         """Returns the server that a twin's resources name for its Patient or Device, if any."""

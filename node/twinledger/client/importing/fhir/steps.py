@@ -24,10 +24,10 @@ from twinledger.client.content.staging import Stager
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.fhir.filing import Filing, Located, locate
-from twinledger.client.importing.fhir.leftovers import Destroyer
 from twinledger.client.importing.fhir.series import Series, SeriesComparison, touched_series
 from twinledger.client.importing.fhir.updates import (
     Update,
+    destroy_leftovers,
     send_register,
     send_update,
 )
@@ -50,8 +50,8 @@ from twinledger.twins.private.defaults import decode_private_models, private_mod
 _SOURCE: Final = re.compile(r"[a-z][a-z0-9]{0,19}")
 _NAME_LENGTH_MAX: Final = 500
 _MOVED: Final = (
-    "versions that were filed under another patient, or named one, are destroyed for good; a series"
-    " that loses a result is erased and recorded again"
+    "results change their patient: the files lose the earlier versions for good, but the"
+    " corrections keep their numbers"
 )
 _VISIBLE: Final = "every member sees in which hours a twin has results, and when one is corrected"
 _TURN: Final = 1_000
@@ -88,7 +88,9 @@ class FhirImport(Standard):
         readers = await self._readers(client, opener)
         dossiers = await self._dossiers(client, opener)
         filing = Filing(comparison, register, dossiers, readers, self._located)
-        for number, each in enumerate(self._located):
+        # A result that moves to an erased patient is known only by its version in another twin.
+        erased = {twin_id for twin_id, each in dossiers.items() if each.is_erased}
+        for number, each in enumerate(sorted(self._located, key=lambda it: it.twin_id in erased)):
             filing.add(each)
             if number % _TURN == 0:
                 await asyncio.sleep(0)
@@ -210,8 +212,9 @@ class FhirImport(Standard):
     async def send_last(self, client: Client, delivery: Delivery) -> None:
         """Destroys the leftovers."""
         for twin_id, names in self._leftovers.items():
-            terms = self.choices.copies, self.timeout_seconds
-            await Destroyer(client, delivery, self._register, twin_id, *terms).run(names)
+            terms = self._register, self.choices.copies, self.timeout_seconds
+            if receipt := await destroy_leftovers(client, twin_id, names, *terms):
+                delivery.note_recorded("files", 1, [receipt])
 
     def reworded(self, warning: Finding) -> Finding:
         """Advises a grant for the models, where each value and series would ask for its own."""

@@ -4,11 +4,11 @@ So of two imports at once, one stops before it overwrites the other's key or res
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from twinledger.client import operations
-from twinledger.client.content.fhir.dossiers import KEY_LABEL
+from twinledger.client.content.fhir.dossiers import KEY_LABEL, RESULTS, Dossier
 from twinledger.client.content.fhir.logs import Log
 from twinledger.client.content.fhir.register import KEY, Register
 from twinledger.client.content.opening import Opener
@@ -75,21 +75,52 @@ async def send_update(
     for readers, own in sources.items():
         puts += await stager.stage(twin_id, own, Terms(readers, update.copies, None, None, seconds))
     version = update.twin.version if update.twin else 1
-    for transaction in packed(puts, limits):
-        receipt = await commit(client, twin_id, version, transaction, seconds)
+    for transaction in _packed(puts, limits):
+        receipt = await _commit(client, twin_id, version, transaction, seconds)
         version += len(transaction)
         files = sum(is_file(each.put_content.path) for each in transaction)
         delivery.note_recorded("files", files, [receipt])
         delivery.note_recorded("private_values", len(transaction) - files, ())
 
 
-def packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation]]:
-    """Packs puts or erasures into transactions."""
+async def destroy_leftovers(
+    client: Client,
+    twin_id: str,
+    names: Collection[str],
+    register: Register,
+    copies: int,
+    seconds: float | None,
+) -> TransactionReceipt | None:
+    """Destroys the `Dossier.leftovers` of some Observations, and the legends that only they had.
+
+    It comes after the corrections, which need those versions to find their samples. The files go
+    last, since they tell a repeated import what is left to do.
+    """
+    await client.session.linearize(seconds)
+    twin = await client.reads.complete_twin(twin_id, seconds)
+    dossier, opener = Dossier(twin_id, twin, [RESULTS]), Opener(client.session, client.reads)
+    await dossier.read(client.session, opener.holders, seconds)
+    if not (leftovers := dossier.leftovers(names, register.patients_of)):
+        return None
+    unused = {register.series_of(twin_id, each) for each in dossier.destroy(leftovers)}
+    legends = (it for it in twin.contents if it.path.removeprefix("reported/") in unused)
+    erasures = [operations.erase_content(twin_id, it.path) for it in legends if not it.erased]
+    version, log = twin.version, dossier.logs[RESULTS]
+    for transaction in _packed(erasures, client.session.limits):
+        await _commit(client, twin_id, version, transaction, seconds)
+        version += len(transaction)
+    terms = Terms(log.readers, copies, None, None, seconds)
+    changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], terms)
+    changes += (operations.erase_content(twin_id, each) for each in log.discarded)
+    return await _commit(client, twin_id, version, changes, seconds)
+
+
+def _packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation]]:
     items = ((str(number), Cost.of(it, limits), it) for number, it in enumerate(changes))
     return Room.of(limits, per_block=2).pack(items)
 
 
-async def commit(
+async def _commit(
     client: Client, twin_id: str, version: int, changes: list[Operation], seconds: float | None
 ) -> TransactionReceipt:
     """Commits changes, if their twin still has a version."""
