@@ -2,13 +2,14 @@
 
 import json
 import re
+from datetime import datetime
 from types import SimpleNamespace
 
 import pytest
 
 from tests.support.cli.pages import DOCS
 from tests.support.cli.user import User, printed
-from tests.support.exchange.fhir import NINE, bundle, observation, patient
+from tests.support.exchange.fhir import EIGHT, NINE, bundle, observation, patient
 from tests.support.exchange.fhir_clinic import erasure_warnings, every_version
 from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError, Permission, Role
@@ -65,6 +66,16 @@ def test_the_manuals_steps_destroy_a_moved_number_and_bring_back_the_own_results
     assert clinic.samples() == [(8, 5), (9, 71)]
 
 
+@pytest.mark.full
+def test_a_number_that_was_withdrawn_by_hand_before_its_move_stops_the_erasure_too(clinic):
+    clinic.load(MISFILED, OWN)
+    twin, eight = clinic.twins()["p1"], datetime.fromisoformat(EIGHT)
+    clinic.ledger.twins.withdraw(twin.id, twin.private_series[0].name, eight, reason="not hers")
+    clinic.load(MOVED)
+    with pytest.raises(LedgerError, match="keep the number"):
+        clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
+
+
 @pytest.mark.parametrize(
     ("name", "is_interrupted"),
     [("", False), *(pytest.param(it, True, marks=pytest.mark.full) for it in ("", "details"))],
@@ -111,6 +122,15 @@ def test_a_full_export_that_still_names_an_erased_patient_changes_nothing(clinic
     assert clinic.load(naming).new.total == 0
     with pytest.raises(LedgerError, match="IMPORT_CONFLICT"):
         clinic.load(observation("o9", 62, of="Patient/p2", performer=[P1]))
+
+
+@pytest.mark.full
+def test_a_stored_result_that_names_an_erased_patient_can_be_amended(clinic):
+    naming = {"of": "Patient/p2", "performer": [P1]}
+    clinic.load(observation(performer=[{"reference": "Patient/p2"}]), observation("o9", **naming))
+    assert erasure_warnings(clinic.ledger, clinic.twins()["p1"].id)
+    clinic.load(observation("o9", 62, status="amended", **naming))
+    assert clinic.samples("p2") == [(8, 62)]
 
 
 def test_an_erasure_finds_a_contained_reference_that_an_older_index_lacks(clinic, monkeypatch):

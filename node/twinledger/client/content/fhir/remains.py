@@ -10,14 +10,7 @@ from typing import Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.connection.warning import redirected, warn
-from twinledger.client.content.fhir.dossiers import (
-    DETAILS,
-    FOLDERS,
-    REASON,
-    RESULTS,
-    Dossier,
-    is_patient,
-)
+from twinledger.client.content.fhir.dossiers import DETAILS, FOLDERS, RESULTS, Dossier, is_patient
 from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.content.fhir.register import MENTION, Register
 from twinledger.client.content.opening import Opener
@@ -122,7 +115,7 @@ class Search:
             self._unread.append(error.summary)
 
     async def keeps_moved_number(self, twin: Twin, series: str) -> bool:
-        """Returns whether a series surely has the number of a result that has moved away."""
+        """Returns whether a series has the number of a result that has moved away."""
         try:
             await self._read_register()
             return series in await self._keeping(twin, await self._dossier(twin, [RESULTS]))
@@ -156,7 +149,7 @@ class Search:
                 )
 
     async def _keeping(self, twin: Twin, dossier: Dossier) -> list[str]:
-        """Returns the series in which an import corrected a number that no stored version has."""
+        """Returns the series whose corrections have a number that no stored version has."""
         has_lost = any(each.erased for each in parts_of(twin, RESULTS))
         if not has_lost or dossier.unreadable or self._register.is_new:
             return []
@@ -280,10 +273,9 @@ def _erasures(twin: Twin, name: str) -> list[Operation]:
 
 
 def _has_other_number(corrections: Sequence[Correction], stored: set[bytes]) -> bool:
-    """Returns whether an import changed a sample that did not begin as one of the stored ones."""
+    """Returns whether a changed sample did not begin as one of the stored ones."""
     known = set(stored)
-    times_us = {it.time_us for each in corrections if each.reason == REASON for it in each.changes}
-    for it in (it for each in corrections for it in each.changes if it.time_us in times_us):
+    for it in (it for each in corrections for it in each.changes):
         if sample_identity(it.time_us, it.old) not in known:
             return True
         known.add(sample_identity(it.time_us, it.new))

@@ -248,7 +248,7 @@ class Filing:
             return relation(it.entry.resource, versions, has_moved=has_moved, is_back=is_back)
 
         outcome, resource = compared(located), located.entry.resource
-        if outcome is Relation.UNORDERED and self._names_erased(resource):
+        if outcome is Relation.UNORDERED and self._names_erased(located):
             # The sender still has the version from which the reference was taken out here.
             is_edited = differ_only_in_mentions(resource, versions[-1])
             outcome = Relation.OLDER if is_edited else outcome
@@ -287,7 +287,7 @@ class Filing:
     def _hindrance(self, located: Located) -> str:
         """Returns why a resource's twin does not take it, if so."""
         resource, twin_id = located.entry.resource, located.twin_id
-        if self._names_erased(resource):
+        if self._names_erased(located):
             return _NAMES_ERASED
         if erased := self._erased_series(twin_id):
             measures = filter(None, (each.measure for each in resource.results))
@@ -295,8 +295,12 @@ class Filing:
                 return _SERIES_ERASED
         return self.obstacle(twin_id, folder_of(resource.kind))
 
-    def _names_erased(self, resource: Resource) -> bool:
-        named = self._register.patients_of(resource) if resource.kind == OBSERVATION else ()
+    def _names_erased(self, located: Located) -> bool:
+        """Returns whether an Observation names an erased patient whom the stored one does not."""
+        resource, patients_of = located.entry.resource, self._register.patients_of
+        named = patients_of(resource) if resource.kind == OBSERVATION else set()
+        for each in self._dossiers[located.twin_id].versions.get(located.name, [])[-1:]:
+            named -= patients_of(each.resource) if each.resource else set()
         return any(each.is_erased for each in filter(None, map(self._dossiers.get, named)))
 
     def _bases_of(self, twin_id: str) -> set[str]:
