@@ -149,7 +149,8 @@ class Subscription:
         self._heard_at = time.monotonic()
         for variable, own in changes.items():
             # Some servers do not flag an overflow, and none does so for a queue of one value.
-            if len(own) >= variable.queue_size and (is_late or variable.queue_size > 1):
+            may_have_missed = is_late and variable.phase is not Phase.BEHIND
+            if len(own) >= variable.queue_size and (may_have_missed or variable.queue_size > 1):
                 own[0] = own[0]._replace(follows_overflow=True)
         return changes
 

@@ -35,7 +35,7 @@ from twinledger.connectors.opcua import backfill, browsing, running, subscriptio
 from twinledger.connectors.opcua.session import open_session
 from twinledger.connectors.opcua.settings import ServerSection, load
 from twinledger.connectors.opcua.subscription import Subscription
-from twinledger.connectors.opcua.variables import Variable, read_gaps
+from twinledger.connectors.opcua.variables import Phase, Variable, read_gaps
 
 UNECE = "http://www.opcfoundation.org/UA/units/un/cefact"
 FAHRENHEIT = ua.EUInformation(UNECE, int.from_bytes(b"FAH"), ua.LocalizedText("Grad F"))
@@ -482,6 +482,26 @@ def test_a_full_queue_counts_as_an_overflow_though_the_server_flags_none(site, p
 
     changes = [(it.outcome.value, it.follows_overflow) for it in asyncio.run(fall_behind())]
     assert changes == [(7, True), (8, False), (9, False)]
+
+
+def test_a_late_message_overflows_a_queue_of_one_value_unless_it_is_the_first(site, plc, tmp_path):
+    machine, name = plc.machine()
+    node = plc.variable(machine, "flow")
+    settings = load(settings_file(tmp_path, site, plc.address, OPEN, name, "flow"))
+
+    async def overflows():
+        async with open_session(settings.server) as session:
+            subscription = await Subscription.create(session, settings.server)
+            await subscription.add([variable := Variable(settings.variables[0])])
+            variable.queue_size, subscription._late_seconds, flags = 1, -1, []
+            while len(flags) < 2:
+                for change in (await subscription.receive()).get(variable, ()):
+                    flags.append(change.follows_overflow)
+                    variable.phase = Phase.LIVE
+                    plc.set(node, 1.0)
+            return flags
+
+    assert asyncio.run(overflows()) == [False, True]
 
 
 @pytest.mark.parametrize("answer", [b"", b"HTTP/1.1 400 Bad Request\r\n\r\n", b"ACKF\x09\0\0\0\0"])

@@ -316,6 +316,31 @@ def test_only_a_server_time_within_the_outage_shows_that_a_value_came(second, ga
     assert (recorder.values(), recorder.gaps()) == ([1], gaps)
 
 
+def test_an_overflow_that_ends_with_the_stored_value_and_time_is_a_gap(recorder):
+    recorder.receive(1, value(1, flags=OVERFLOW))
+    assert (recorder.values(), recorder.gaps()) == ([1], [(1, 1, "CLOCK")])
+
+
+@pytest.mark.parametrize(("second", "gaps"), [(50, []), (70, [(1, 1, "CLOCK")])])
+def test_a_new_outbox_gives_a_value_a_minute_to_reach_the_server(second, gaps):
+    recorder = Recorder()
+    recorder.variables[0].resume_from(at(1), lambda it: it == 1)
+    recorder.variables[0].subscribed_us = at(99)
+    recorder.receive(replace(value(1), ServerTimestamp=datetime_of(at(second))))
+    assert (recorder.values(), recorder.gaps()) == ([], gaps)
+
+
+@pytest.mark.parametrize(("lead", "first"), [(-3, 3), (3, 6)])
+def test_a_first_wait_begins_by_the_earlier_of_the_two_clocks(lead, first):
+    recorder = Recorder()
+    recorder.marks |= recorder.variables[0].start(at(5))
+    recorder.restart()
+    recorder.variables[0].count_wait(lead * 10**6)
+    recorder.receive(9, server=Server(*range(10)))
+    assert (recorder.values(), recorder.gaps()) == ([*range(first, 10)], [])
+    assert recorder.marks["opcua/start/sample flow of pump"] is None
+
+
 def test_a_position_with_six_fields_is_read(recorder):
     recorder.marks = {"opcua/at/sample flow of pump": [at(1), at(1), 0, 0, "", 0]}
     recorder.restart()
