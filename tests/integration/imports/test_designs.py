@@ -194,6 +194,8 @@ def test_an_operator_removes_no_element_since_a_hidden_design_may_have_it(
     assert "nothing to record" in command("import", "deck.ifc", "-y", "--as", operator).stdout
     (revision,) = ledger.imports.plan("deck.ifc").revisions
     assert (names_of(revision.removed), names_of(revision.kept)) == (["d"], ["first floor"])
+    command("import", model("deck.ifc", walls(*"ab", width=300)), "-y", "--as", operator)
+    assert ledger.twins.get(revision.design).reported["elements"] == 4
 
 
 def test_a_design_keeps_its_hold_on_an_element_that_its_operator_cannot_see(
@@ -242,6 +244,19 @@ def test_an_element_that_passes_to_another_design_leaves_its_former_storey(
     assert links(ledger, model.id("d")) == {("isContainedIn", model.id("ground floor"))}
 
 
+def test_an_element_passes_to_its_members_design_with_the_relationships_that_this_has_too(
+    command, model, ledger, layout
+):
+    ledger.imports.load(model("hull.ifc", walls(*"abcd"), upstairs="d"))
+    other = f"{layout.members[1]}/admin"
+    command("import", model("air.ifc", walls(*"uv"), upstairs="v"), "-y", "--as", other)
+    ledger.imports.load(model("water.ifc", walls(*"xy"), upstairs="y"))
+    ledger.imports.load(model("hull.ifc", walls(*"abc")))
+    storey = ledger.twins.get(model.id("first floor"))
+    assert storey.reported["ifc/design"].startswith("design-water-")
+    assert links(ledger, storey.id) == {("isPartOf", model.id("project"))}
+
+
 def turtle(file, name, namespace, *lines):
     brick = "@prefix b: <https://brickschema.org/schema/Brick#> ."
     return file(f"@prefix : <{namespace}> .", brick, *lines, name=name)
@@ -269,6 +284,16 @@ def test_a_value_that_leaves_a_list_is_a_removal_and_one_that_joins_it_is_none(f
         ledger.imports.load(write(*lines[:3]))
 
 
+@pytest.mark.parametrize("rest", [":T b:tag 1, 2 .", ":T b:tag 1, 3 . _:b b:port 7 ."])
+def test_a_list_that_keeps_its_length_may_lose_a_value_too(file, ledger, rest):
+    name = f"ports{len(rest)}"
+    items = ":T b:ref _:a, _:b . _:a b:id 1 . _:b b:id 2 ."
+    write = partial(turtle, file, f"{name}.ttl", f"urn:acme:{name}#", *PLANT, items)
+    ledger.imports.load(write(":T b:tag 1, 2 . _:b b:port 7 ."))
+    with pytest.raises(LedgerError, match="lacks 1 value of"):
+        ledger.imports.load(write(rest))
+
+
 def test_turtle_asks_before_it_gives_up_a_shared_entity_and_asks_only_once(
     command, file, ledger, layout
 ):
@@ -280,6 +305,14 @@ def test_turtle_asks_before_it_gives_up_a_shared_entity_and_asks_only_once(
     assert "lacks 1 element of" in command("import", theirs(), *options).stderr
     ledger.imports.load(write())
     assert ledger.imports.load(write(":Pump a b:Pump .")).recorded.twins == 1
+
+
+def test_turtle_asks_before_an_entity_passes_to_another_design(file, ledger):
+    write = partial(turtle, file, "shed.ttl", "urn:acme:shed#", *PLANT)
+    ledger.imports.load(write(fan := ":Fan a b:Fan ."))
+    ledger.imports.load(turtle(file, "fans.ttl", "urn:acme:shed#", fan), design="fans")
+    with pytest.raises(LedgerError, match="lacks 1 element of"):
+        ledger.imports.load(write())
 
 
 def test_two_buildings_in_one_placeholder_namespace_are_kept_apart(file, ledger):

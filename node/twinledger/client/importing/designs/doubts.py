@@ -1,8 +1,10 @@
 """Stops a revision whose file may be older than its design, or may have lost a part."""
 
+from collections import Counter
+from collections.abc import Hashable, Iterator
 from typing import Final
 
-from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.designs.choosing import DesignFile
 from twinledger.client.importing.designs.index import DesignIndex, design_path, removed_path
 from twinledger.client.importing.designs.revision import Revision
@@ -65,15 +67,21 @@ def _lost_values(comparison: Comparison, file: DesignFile, twin_id: str) -> int:
     """Counts the stored values that an element no longer has, also those that leave a list."""
     twin, top = whole(comparison.existing.get(twin_id)), file.design.top
     entries, marks = comparison.staging.twins[twin_id], (design_path(top), removed_path(top))
-    stated = {path: _size(value) for each in entries for path, value in each.reported.items()}
-    return sum(
-        max(_size(value) - stated.get(path, 0), 0)
-        for path, value in (twin.reported if twin else {}).items()
-        if path.partition("/")[0] in (top, "name")
-        and path not in marks
-        and stated.keys().isdisjoint(paths_above(path))  # else it has become a part of a list
-    )
+    stated = {path: value for each in entries for path, value in each.reported.items()}
+    count = 0
+    for path, value in (twin.reported if twin else {}).items():
+        if path.partition("/")[0] in (top, "name") and path not in marks:
+            # A value may have become a part of a list at a path above its own.
+            paths = path, *paths_above(path)
+            now: object = next((stated[it] for it in paths if it in stated), [])
+            if list in (type(value), type(now)):
+                count += (Counter(_plain_values(value)) - Counter(_plain_values(now))).total()
+    return count
 
 
-def _size(value: object) -> int:
-    return len(value) if type(value) is list else 1
+def _plain_values(value: object) -> Iterator[Hashable]:
+    if isinstance(value, list | dict):
+        for each in value.values() if isinstance(value, dict) else value:
+            yield from _plain_values(each)
+    else:
+        yield identity(value)
