@@ -60,7 +60,10 @@ _PASSING: Final = (
 
 
 class _Stretch:
-    """The history of one variable: from its position to a live value, or that of an open gap."""
+    """The history of one variable: from its position to a live value, or that of an open gap.
+
+    If both have the same time, the history must show that the variable had no other value then.
+    """
 
     def __init__(
         self, variable: Variable, end: Change | Gap, intake: Intake, session: Session
@@ -127,8 +130,11 @@ class _Stretch:
             is_stored = time_us == self._stored_us == self.variable.latest_us
             is_lost = is_stored and self.variable.is_latest(value) is False
         if is_lost:
-            self._intake.note_gap(self.variable, range(time_us - 1, time_us + 1), Cause.CLOCK)
+            self._note_tie(time_us)
         self._ties.append(value)
+
+    def _note_tie(self, time_us: int) -> None:
+        self._intake.note_gap(self.variable, range(time_us - 1, time_us + 1), Cause.CLOCK)
 
     def _reach(self, time_us: int) -> None:
         if time_us <= self.reached_us:
@@ -143,6 +149,8 @@ class _Stretch:
 
     def finish(self) -> None:
         """Notes the gap before the end, if there is one."""
+        if self.reached_us == self.end_us != self._tie_us:
+            self._note_tie(self.end_us)
         # A history need not have a value that is not good, so then its end cannot be checked.
         if not self._has_ended and (self.point or self._ends_well):
             self._doubt = Cause.HISTORY_SHORT
@@ -151,6 +159,8 @@ class _Stretch:
 
     def fail(self, status: int) -> None:
         """Notes the rest as a gap. A property's is final, as its values must keep their order."""
+        if self.reached_us == self.end_us:
+            self._note_tie(self.end_us)
         may_pass = status in _PASSING and self.variable.kind is Kind.SAMPLE
         self._doubt = Cause.HISTORY_FAILED if may_pass else Cause.NO_HISTORY
         if not (may_pass and self._is_retry):

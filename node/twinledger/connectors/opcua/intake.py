@@ -122,6 +122,8 @@ class Intake:
             )
             return False
         if _has_doubtful_time(variable, change):
+            if _may_be_unchanged(variable, change):
+                return True
             times = variable.latest_us or variable.known_us, min(time_us, variable.known_us)
             self.note_gap(variable, range(min(times) - 1, max(times) + 1), Cause.CLOCK)
         return is_later and variable.phase is Phase.BEHIND
@@ -254,6 +256,16 @@ def _has_doubtful_time(variable: Variable, change: Change) -> bool:
     if change.time_us == variable.latest_us:
         return variable.is_latest(change.outcome.value) is False
     return change.time_us <= variable.known_us or variable.latest_us < variable.highest_us
+
+
+def _may_be_unchanged(variable: Variable, change: Change) -> bool:
+    """Returns whether only the server's time is new, which any client's read may have caused."""
+    return (
+        isinstance(change.outcome, Reading)
+        and change.time_us == variable.latest_us == variable.known_us
+        and bool(variable.is_latest(change.outcome.value))
+        and not (variable.is_stuck or change.follows_overflow)
+    )
 
 
 def _was_updated(variable: Variable, change: Change) -> bool:

@@ -316,8 +316,27 @@ def test_only_a_server_time_within_the_outage_shows_that_a_value_came(second, ga
     assert (recorder.values(), recorder.gaps()) == ([1], gaps)
 
 
+@pytest.mark.parametrize(
+    ("server", "gaps"),
+    [
+        (Server(0, 1), []),
+        (Server(0), [(1, 1, "CLOCK")]),
+        (Server(1, value(1, number=2.0), 1), [(1, 1, "CLOCK")]),
+        (busy(1), [(1, 1, "CLOCK")]),
+    ],
+    ids=["unchanged", "absent", "changed back", "busy"],
+)
+def test_the_history_decides_whether_a_new_server_time_is_a_change(server, gaps):
+    recorder = Recorder()
+    for second in 2, 5:
+        recorder.restart()
+        recorder.variables[0].subscribed_us = at(8)
+        recorder.receive(replace(value(1), ServerTimestamp=datetime_of(at(second))), server=server)
+    assert (recorder.values(), recorder.gaps()) == ([1], gaps)
+
+
 def test_an_overflow_that_ends_with_the_stored_value_and_time_is_a_gap(recorder):
-    recorder.receive(1, value(1, flags=OVERFLOW))
+    recorder.receive(1, value(1, flags=OVERFLOW), server=Server(1))
     assert (recorder.values(), recorder.gaps()) == ([1], [(1, 1, "CLOCK")])
 
 
