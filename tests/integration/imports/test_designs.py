@@ -196,6 +196,8 @@ def test_an_operator_removes_no_element_since_a_hidden_design_may_have_it(
     assert (names_of(revision.removed), names_of(revision.kept)) == (["d"], ["first floor"])
     command("import", model("deck.ifc", walls(*"ab", width=300)), "-y", "--as", operator)
     assert ledger.twins.get(revision.design).reported["elements"] == 4
+    command("import", model("deck_v5.ifc", walls(*"ac", width=300)), "-y", "--as", operator)
+    assert ledger.twins.get(revision.design).reported["file"] == "deck_v5.ifc"
 
 
 def test_a_design_keeps_its_hold_on_an_element_that_its_operator_cannot_see(

@@ -63,7 +63,8 @@ class Revision:
         design, file, size = self.design, self.file, len(self.file.elements)
         names = {name for _, name, _ in file.links}
         index = [*design.changes(file.elements, names, self.shared)]
-        if not (index or has_changes or ((self.kept or self.unsure) and size != design.size)):
+        is_another = design.digests[-1:] != (file.version.digest,)
+        if not (index or has_changes or ((self.kept or self.unsure) and is_another)):
             return False
         heading = design.heading(file.design.base_name, size, file.version)
         self.plan(comparison, heading, design.id, "properties" if design.twin else "twins")
