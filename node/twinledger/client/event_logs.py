@@ -8,19 +8,19 @@ from typing import Final
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
 from twinledger.client.reading import twin_requests
+from twinledger.client.reading.identities import identity_record
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples
 from twinledger.client.series_reads import SeriesReader
-from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, events_in, is_log_of, is_log_series
 from twinledger.exchange.epcis.events import Event
 from twinledger.exchange.epcis.sensors import Reading
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.ledger.names import member_of
 from twinledger.twins.access import READ_ALL
 from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
 
@@ -49,12 +49,6 @@ async def members_with_hidden_logs(
     if others and (await identity_record(reads, session.identity.name)).role in READ_ALL:
         return []
     return others
-
-
-async def identity_record(reads: Reads, name: str) -> IdentityRecord:
-    """Returns the record of an identity that exists."""
-    raw = await reads.state_record(identity_key(IdentityName(name)))
-    return IdentityRecord.decode(IdentityName(name), raw or b"")
 
 
 def is_genuine(log: Twin) -> bool:

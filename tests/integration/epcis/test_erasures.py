@@ -74,10 +74,11 @@ def test_a_log_without_the_readings_stops_nothing(site, tmp_path):
     (box, box_id), maker = new_box(), site.client()
     maker.imports.load(document(tmp_path, measuring(6, box, {5: 5.0})), **FOR_POLAR)
     maker.twins.create("pump")
-    for twin_id in (box_id, "pump"):
-        maker.twins.record(twin_id, {"flow": [(1_772_427_600_000_000, 1.0)]}, **FOR_POLAR)
+    maker.twins.create(other_id := new_box()[1])
+    for twin_id, series in ((box_id, "flow"), ("pump", "flow"), (other_id, "temperature")):
+        maker.twins.record(twin_id, {series: [(1_772_427_600_000_000, 1.0)]}, **FOR_POLAR)
         with strictly():
-            maker.content.erase(twin_id, "flow")
+            maker.content.erase(twin_id, series)
     maker.twins.create("fan")
     path = document(tmp_path, measuring(6, "urn:twinledger:twin:fan", {5: 5.0}))
     maker.imports.load(path, **FOR_POLAR)

@@ -223,3 +223,22 @@ def test_a_fact_without_the_right_prevents_no_hand_over(site, load):
     forge(site, pallet_id, {"action": "DELETE", "relationship": "contains"})
     made = load(passage(5, "shipping", pallet, "maker", "swift"), by="maker/admin")
     assert "you offer" in str(made)
+
+
+def test_a_private_unpacking_of_an_unknown_writer_keeps_the_state_and_the_plan_says_so(site, load):
+    (pallet, pallet_id), (box, _) = new_box(), new_box()
+    load(event(3, epcList=[pallet, box], disposition="active"), **PRIVATE)
+    forge(site, pallet_id, {"action": "DELETE", "relationship": "contains"})
+    made = load(packing(5, pallet, box), **PRIVATE)
+    assert ("Not changed" in doubts(made), related(site, pallet_id)) == (True, set())
+
+
+def test_the_log_does_not_vouch_for_a_withdrawn_fact_that_is_recorded_again(site, load):
+    box, box_id = new_box()
+    first, second = (event(at, epcList=[box], disposition=it) for at, it in ((4, "a"), (5, "b")))
+    load(event(3, epcList=[box], disposition="active"), first, second, **PRIVATE)
+    load(declared(first), **PRIVATE)
+    forge(site, box_id, {"bizStep": "storing"})
+    record_facts(site.client(POLAR), first)
+    load(declared(second), **PRIVATE)
+    assert disposition(site, box_id) == "active"

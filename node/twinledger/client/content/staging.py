@@ -32,10 +32,10 @@ from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.holders import Holders, Patience, next_message
+from twinledger.client.reading.identities import identity_record
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.files import durable, platform
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
@@ -331,8 +331,7 @@ class Stager:
         return read_readers(sorted(readers))
 
     async def _role(self, identity: IdentityName) -> Role:
-        raw = await self._reads.state_record(identity_key(identity))
-        return IdentityRecord.decode(identity, raw or b"").role
+        return (await identity_record(self._reads, identity)).role
 
     async def _require_chosen(self, contents: Iterable[Content]) -> None:
         """Raises READERS_DIFFER unless this member has agreed to the present readers of each path.

@@ -9,5 +9,5 @@ and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams
 records); ``agreement`` (reads while certification lags); ``twin_lists`` (with subtypes or
 properties); ``past`` (twins as they were); ``series/`` (samples and corrections, checked against
 totals); ``twin_requests`` (the messages that both kinds of reads take); ``holders`` (the nodes that
-have private data); and ``best_effort`` (reads for warnings).
+have private data); ``identities``; and ``best_effort`` (reads for warnings).
 """

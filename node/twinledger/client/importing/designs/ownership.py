@@ -12,8 +12,8 @@ from twinledger.client.importing.designs.index import DesignIndex, design_ids, m
 from twinledger.client.importing.designs.links import Links, is_stated_by, stored_links
 from twinledger.client.importing.designs.revision import Revision
 from twinledger.client.importing.standard import Client
+from twinledger.client.reading.identities import identity_record
 from twinledger.client.records.twins import TwinSummary
-from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.ledger.roles import Role
 
@@ -25,9 +25,7 @@ def author_of(client: Client) -> IdentityName:
 
 async def role_of(client: Client) -> Role:
     """Returns the importer's role."""
-    author = author_of(client)
-    raw = await client.reads.state_record(identity_key(author))
-    return IdentityRecord.decode(author, raw or b"").role
+    return (await identity_record(client.reads, author_of(client))).role
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,6 @@ from typing import Final
 import grpc
 
 from twinledger.client.connection.warning import redirected
-from twinledger.client.event_logs import identity_record
 from twinledger.client.importing.epcis.log import Log
 from twinledger.client.importing.epcis.things import Thing, Things, needed_for
 from twinledger.client.importing.standard import Client
@@ -21,6 +20,7 @@ from twinledger.client.plans.consequences.rule_rights import access_of
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.custody import ENTRIES_MAX, read_custody
 from twinledger.client.reading.holders import Holders
+from twinledger.client.reading.identities import identity_record
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.custody import Custody
 from twinledger.client.records.twins import TwinUpdate

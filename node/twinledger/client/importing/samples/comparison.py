@@ -240,7 +240,7 @@ class SampleComparison:
 
     @cached_property
     def _headers(self) -> dict[str, frozenset[str]]:
-        """What the files call the series of each twin."""
+        """The files' names for the series of each twin."""
         staging, headers = self._comparison.staging, defaultdict[str, list[str]](list)
         for twin_id, path in staging.series:
             headers[twin_id].append(staging.naming.header(path))
