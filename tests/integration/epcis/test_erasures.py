@@ -138,7 +138,10 @@ def test_whoever_erases_private_facts_hears_that_their_events_stay(site, tmp_pat
         maker.content.erase(box_id, everything=True)
 
 
-def test_the_printed_steps_of_an_erasure_work_where_models_are_required(site, tmp_path):
+def test_the_printed_steps_of_an_erasure_work_where_models_are_required(
+    site, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
     (box, box_id), (other, _), maker, user = new_box(), new_box(), site.client(), User()
     vote = maker.consortium().plan(ChangeRules((("require_models", 1),)))
     authors = [site.identity(), site.identity("polar/admin")]

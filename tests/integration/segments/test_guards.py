@@ -118,5 +118,5 @@ def test_the_erasure_of_a_series_for_all_does_not_speak_for_former_members(ledge
     client.twins.create("hall")
     client.twins.record("hall", {"heat": [(ledger.now, 7)]}, readers=["all"])
     client.content.erase("hall", everything=True)
-    assert len(client.reading.holders("hall", wait=True)[0].holders) == 3
+    assert len(client.content.holders("hall", wait=True)[0].holders) == 3
     assert "any that has left" in client.content.prove_erasure("hall").proven.overview[0]

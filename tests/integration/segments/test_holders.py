@@ -274,7 +274,7 @@ def test_an_erasure_is_confirmed_once_the_mirrors_have_and_is_then_proven_offlin
     ward.until_it_has("insurer", [10, 12])
     time_us = ward.run(ward.transport("insurer").confirm("kept"))
     ward.run(ward.transport("insurer").confirm("kept", ward.ledger._nodes.height, time_us))
-    status = ward.client.reading.holders(twin, "pulse")[0]
+    status = ward.client.content.holders(twin, "pulse")[0]
     early = status.holders[1]
     assert (early.state, early.statement.late_mirrors) == (HolderState.ASKED, 1)
     warned = " ".join(ward.node("insurer").warnings())
@@ -404,7 +404,7 @@ def test_a_node_that_lost_its_content_still_waits_for_its_mirrors(ward, tmp_path
     assert Mirrors(store).words() == {"stopped": MirrorWord()}
     monkeypatch.setattr(node.held, "mirrors", frozenset({"clinic/unheard"}))
     ward.client.submit(operations.erase_series(ward.twins[0], ["pulse"]))
-    assert ward.client.reading.holders(ward.twins[0])[0].holders[0].state is HolderState.ASKED
+    assert ward.client.content.holders(ward.twins[0])[0].holders[0].state is HolderState.ASKED
     assert "waits for clinic/unheard" in " ".join(node.warnings())
 
 
