@@ -3,6 +3,7 @@
 import gzip
 import json
 import zipfile
+from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 
@@ -200,6 +201,16 @@ def test_an_operator_removes_no_element_since_a_hidden_design_may_have_it(
     assert ledger.twins.get(revision.design).reported["file"] == "deck_v5.ifc"
 
 
+def test_a_file_that_has_a_kept_element_again_becomes_the_latest(command, model, ledger, layout):
+    command("identity", "add", operator := f"{layout.members[0]}/planner", "--role", "operator")
+    for number, names in enumerate(["abcd", "abc", "abcd"], 1):
+        path = model(f"barn_v{number}.ifc", walls(*names), exported=f"2026-05-0{number}T10:00:00")
+        command("import", path, "-y", "--as", operator)
+    with pytest.raises(LedgerError, match=r"IMPORT_CONFLICT.* has barn_v3\.ifc"):
+        ledger.imports.load("barn_v2.ifc")
+    assert not ledger.imports.plan("barn_v3.ifc").new.total
+
+
 def test_a_design_keeps_its_hold_on_an_element_that_its_operator_cannot_see(
     command, model, ledger, layout
 ):
@@ -294,6 +305,24 @@ def test_a_list_that_keeps_its_length_may_lose_a_value_too(file, ledger, rest):
     ledger.imports.load(write(":T b:tag 1, 2 . _:b b:port 7 ."))
     with pytest.raises(LedgerError, match="lacks 1 value of"):
         ledger.imports.load(write(rest))
+
+
+@pytest.mark.parametrize(
+    ("name", "stored", "stated", "count"),
+    [
+        ("bare", "_:a . _:a b:id 1 ; b:port 7", "_:a", "2 values"),
+        ("text", "[ b:id 1 ; b:port 7 ]", "1", "2 values"),
+        ("single", "[ b:id 1 ], [ b:id 2 ]", "[ b:id 1 ]", "1 value"),
+        ("equal", "[ b:id 1 ; b:port 1 ]", "[ b:id 1 ], [ b:id 2 ]", "1 value"),
+        ("empty", "[]", "[ b:id 1 ]", ""),
+        ("odd", "[ :größe%20 1 ]", "[ :größe%20 1 ], [ :größe%20 2 ]", ""),
+    ],
+)
+def test_the_values_that_a_blank_node_loses_are_counted(file, ledger, name, stored, stated, count):
+    write = partial(turtle, file, f"{name}.ttl", f"urn:acme:{name}#", *PLANT)
+    ledger.imports.load(write(f":T b:ref {stored} ."))
+    with pytest.raises(LedgerError, match=f"lacks {count} of") if count else nullcontext():
+        ledger.imports.load(write(f":T b:ref {stated} ."))
 
 
 def test_turtle_asks_before_it_gives_up_a_shared_entity_and_asks_only_once(

@@ -8,10 +8,10 @@ from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.designs.choosing import DesignFile
 from twinledger.client.importing.designs.index import DesignIndex, design_path, removed_path
 from twinledger.client.importing.designs.revision import Revision
-from twinledger.client.importing.graph.creations import paths_above
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.plan import OnConflict
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 
@@ -68,20 +68,23 @@ def _lost_values(comparison: Comparison, file: DesignFile, twin_id: str) -> int:
     twin, top = whole(comparison.existing.get(twin_id)), file.design.top
     entries, marks = comparison.staging.twins[twin_id], (design_path(top), removed_path(top))
     stated = {path: value for each in entries for path, value in each.reported.items()}
-    count = 0
+    lost = Counter[Hashable]()
     for path, value in (twin.reported if twin else {}).items():
-        if path.partition("/")[0] in (top, "name") and path not in marks:
-            # A value may have become a part of a list at a path above its own.
-            paths = path, *paths_above(path)
-            now: object = next((stated[it] for it in paths if it in stated), [])
-            if list in (type(value), type(now)):
-                count += (Counter(_plain_values(value)) - Counter(_plain_values(now))).total()
-    return count
+        is_replaced = {type(value), type(stated.get(path, []))}.isdisjoint((list, dict))
+        if path.partition("/")[0] in (top, "name") and path not in marks and not is_replaced:
+            lost.update(_plain_values(path_name(path), value))
+    for path, value in stated.items():
+        lost.subtract(_plain_values(path_name(path), value))
+    return (+lost).total()
 
 
-def _plain_values(value: object) -> Iterator[Hashable]:
-    if isinstance(value, list | dict):
-        for each in value.values() if isinstance(value, dict) else value:
-            yield from _plain_values(each)
+def _plain_values(path: str, value: object) -> Iterator[Hashable]:
+    """Yields each value with its path, which is the same for one blank node as for several."""
+    if isinstance(value, dict):
+        for key, each in value.items():
+            yield from _plain_values(f"{path}/{key}", each)
+    elif isinstance(value, list):
+        for each in value:
+            yield from _plain_values(path, each)
     else:
-        yield identity(value)
+        yield path, identity(value)

@@ -63,8 +63,10 @@ class Revision:
         design, file, size = self.design, self.file, len(self.file.elements)
         names = {name for _, name, _ in file.links}
         index = [*design.changes(file.elements, names, self.shared)]
+        # An element that stays in the ledger may leave the file, or return, without any change.
+        may_differ = self.kept or self.unsure or size != design.size
         is_another = design.digests[-1:] != (file.version.digest,)
-        if not (index or has_changes or ((self.kept or self.unsure) and is_another)):
+        if not (index or has_changes or (may_differ and is_another)):
             return False
         heading = design.heading(file.design.base_name, size, file.version)
         self.plan(comparison, heading, design.id, "properties" if design.twin else "twins")
