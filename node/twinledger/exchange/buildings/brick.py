@@ -37,9 +37,10 @@ _TYPE: Final = f"{_RDF}type"
 _INDIVIDUAL: Final = re.compile(r"http://www\.w3\.org/.*#(NamedIndividual|Thing|Resource)")
 _DEFINITION: Final = re.compile(
     r"http://www\.w3\.org/(1999|2000|2002|ns/shacl)|https?://qudt\.org/"
+    r"|.*/Brick#(EntityProperty|Relationship)$"
 )
 """The classes of things that belong to an ontology, such as owl:Class or qudt:Unit."""
-_DEFINING: Final = re.compile(r"http://www\.w3\.org/(2000/01/rdf-schema#sub|ns/shacl#)")
+_DEFINING: Final = re.compile(r"http://www\.w3\.org/(.*/rdf-schema#(sub|domain|range)|ns/shacl#)")
 _RESERVED: Final = frozenset({"class", "iri", "design", "removed"})
 _NESTING_MAX: Final = 3
 

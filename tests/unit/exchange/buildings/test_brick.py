@@ -104,10 +104,12 @@ def test_order_prefixes_and_the_labels_of_blank_nodes_change_nothing(tmp_path):
 def test_an_embedded_ontology_and_loose_blank_nodes_are_counted_and_are_no_twins(tmp_path):
     text = """<https://acme.test/north> a owl:Ontology . brick:AHU rdfs:label "Air handler" .
         own:Big_AHU rdfs:subClassOf brick:AHU . own:near a owl:ObjectProperty . [] a brick:Fan .
+        own:tilt a brick:EntityProperty . own:cools a brick:Relationship .
+        own:next rdfs:domain brick:AHU . own:last rdfs:range brick:AHU .
         :A a own:Big_AHU ; own:next _:loop . _:loop own:next _:loop ."""
     model = read_model(tmp_path, PREFIXES + text)
     assert [each.model for each in twins_of(model)] == ["terms_Big_AHU"]
-    assert sorted(model.losses.values()) == [1, 5]
+    assert sorted(model.losses.values()) == [1, 9]
 
 
 def test_imports_and_references_stay_texts_and_show_no_local_path(tmp_path):
