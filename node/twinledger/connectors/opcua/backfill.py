@@ -149,7 +149,8 @@ class _Stretch:
 
     def finish(self) -> None:
         """Notes the gap before the end, if there is one."""
-        if self.reached_us == self.end_us != self._tie_us:
+        was_down = self._started_us > self.variable.server_us
+        if self.reached_us == self.end_us and (was_down or self._tie_us != self.end_us):
             self._note_tie(self.end_us)
         # A history need not have a value that is not good, so then its end cannot be checked.
         if not self._has_ended and (self.point or self._ends_well):

@@ -323,8 +323,10 @@ def test_only_a_server_time_within_the_outage_shows_that_a_value_came(second, ga
         (Server(0), [(1, 1, "CLOCK")]),
         (Server(1, value(1, number=2.0), 1), [(1, 1, "CLOCK")]),
         (busy(1), [(1, 1, "CLOCK")]),
+        (Server(1, started_us=at(2)), []),
+        (Server(1, started_us=at(4)), [(1, 1, "CLOCK")]),
     ],
-    ids=["unchanged", "absent", "changed back", "busy"],
+    ids=["unchanged", "absent", "changed back", "busy", "started before", "restarted"],
 )
 def test_the_history_decides_whether_a_new_server_time_is_a_change(server, gaps):
     recorder = Recorder()
