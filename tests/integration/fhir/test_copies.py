@@ -6,7 +6,7 @@ from tests.support.cli.commands import invoke
 from tests.support.exchange.fhir import NINE, code, identifier, observation, patient, write_ndjson
 from tests.support.exchange.fhir_clinic import Clinic, erasure_warnings, every_version
 from tests.support.lengths import only_full
-from twinledger.client import Code, LedgerError, LedgerWarning, Permission, Role
+from twinledger.client import Code, LedgerError, Permission, Role
 from twinledger.client.content.fhir import logs
 from twinledger.client.content.fhir.dossiers import Dossier
 from twinledger.client.content.fhir.register import Register
@@ -16,6 +16,7 @@ from twinledger.client.importing.fhir import steps
 INSURER = ["member:insurer"]
 MISFILED = observation(note=[{"text": "accession 99"}])
 MOVED = observation(of="Patient/p2", status="corrected")
+P1 = {"reference": "Patient/p1"}
 
 
 def device(version, of):
@@ -67,10 +68,50 @@ def test_a_patient_is_erased_only_once_no_device_has_that_patient(site, clinic, 
     done = invoke("twin", "erase", twins["p1"].id, "--all", "--profile", site.profile_file())
     assert f"twin erase {twins['d1'].id} details" in done.output
     assert "for good" not in done.output, "it asks before it refuses"
-    clinic.ledger.content.erase(twins["p2"].id, everything=True)
+    assert erasure_warnings(clinic.ledger, twins["p2"].id) == []
+
+
+@pytest.mark.parametrize(
+    "elements",
+    [
+        {"patient": P1},
+        *only_full(
+            [
+                {"note": [{"authorReference": P1, "text": "It itches"}]},
+                {"extension": [{"url": "urn:example:lent-to", "valueReference": P1}]},
+            ]
+        ),
+    ],
+)
+def test_no_version_of_a_device_that_had_no_other_patient_outlasts_its_patient(clinic, elements):
+    clinic.load(patient(), device(1, {}) | elements, observation(of="Device/d1"))
     clinic.load(device(2, {}))
-    with pytest.warns(LedgerWarning, match=f"a version of the Device {twins['d1'].id}"):
-        clinic.ledger.content.erase(twins["p1"].id, everything=True)
+    twin_id, device_id = (clinic.twins()[each].id for each in ("p1", "d1"))
+    with pytest.raises(LedgerError, match=f"twin erase {device_id} details"):
+        clinic.ledger.content.erase(twin_id, everything=True)
+    assert erasure_warnings(clinic.ledger, device_id, "details") == []
+    assert erasure_warnings(clinic.ledger, twin_id) == []
+    assert "Patient/p1" not in every_version(clinic.ledger, device_id)
+
+
+def test_the_versions_of_a_shared_device_go_with_the_last_of_its_patients(clinic):
+    clinic.load(patient(), patient("p2"), device(1, P1), device(2, {"reference": "Patient/p2"}))
+    first, second, device_id = (clinic.twins()[each].id for each in ("p1", "p2", "d1"))
+    with pytest.raises(LedgerError, match="newer version"):
+        clinic.ledger.content.erase(second, everything=True)
+    clinic.load(device(3, {}))
+    (text,) = erasure_warnings(clinic.ledger, second)
+    assert f"twin erase {device_id} details" in text
+    with pytest.raises(LedgerError, match=f"twin erase {device_id} details"):
+        clinic.ledger.content.erase(first, everything=True)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("of", [{"reference": "Patient/p2"}, {"identifier": identifier("7")[0]}])
+def test_a_device_whose_next_patient_has_no_twin_stops_no_erasure(clinic, of):
+    clinic.load(patient(), device(1, P1), device(2, of))
+    (text,) = erasure_warnings(clinic.ledger, clinic.twins()["p1"].id)
+    assert f"twin erase {clinic.twins()['d1'].id} details" in text
 
 
 @pytest.mark.parametrize("order", [("p1", "p2"), *only_full([("p2", "p1")])])
@@ -81,6 +122,18 @@ def test_the_erasure_of_a_merged_patient_names_the_other_record_while_it_is_ther
     (text,) = erasure_warnings(clinic.ledger, first)
     assert f"twin erase {second} --all" in text
     assert erasure_warnings(clinic.ledger, second) == []
+
+
+@pytest.mark.parametrize(
+    ("own", "count"), [("p1", 1), pytest.param("p2", 0, marks=pytest.mark.full)]
+)
+def test_after_a_merge_is_undone_no_erasure_advises_to_erase_the_other_person(clinic, own, count):
+    merged = patient("p2", link=[{"other": P1, "type": "replaced-by"}], meta={"versionId": "1"})
+    clinic.load(patient(), merged, patient("p2", meta={"versionId": "2"}))
+    texts = erasure_warnings(clinic.ledger, clinic.twins()[own].id)
+    assert ["an earlier version" in it and "same person" not in it for it in texts] == [
+        True
+    ] * count
 
 
 @pytest.mark.parametrize(
@@ -115,7 +168,17 @@ def test_a_patient_who_names_another_in_an_extension_is_not_taken_for_the_same_p
     clinic.load(patient(), patient() | {"id": "p2", "extension": [mother]})
     twins = clinic.twins()
     (text,) = erasure_warnings(clinic.ledger, twins["p1"].id)
-    assert f"an extension or a note of {twins['p2'].id}" in text
+    assert f"{twins['p2'].id} names this patient" in text
+
+
+def test_no_patient_or_device_newly_names_an_erased_patient_except_by_a_link(clinic):
+    mother = [{"url": "urn:example:mother", "valueReference": P1}]
+    clinic.load(patient())
+    clinic.ledger.content.erase(clinic.twins()["p1"].id, everything=True)
+    for each in (patient("p2", extension=mother), device(1, {}) | {"extension": mother}):
+        (refusal,) = clinic.plan(each, skip_refused=True).refusals
+        assert "take that reference out" in refusal.cause
+    assert not clinic.plan(patient("p2", link=[{"other": P1, "type": "replaces"}])).refusals
 
 
 def test_a_device_that_this_identity_may_not_erase_stops_no_erasure(site, clinic):

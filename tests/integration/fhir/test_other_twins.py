@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.cli.pages import DOCS
 from tests.support.cli.user import User, printed
-from tests.support.exchange.fhir import EIGHT, NINE, bundle, observation, patient
+from tests.support.exchange.fhir import EIGHT, NINE, bundle, code, observation, patient
 from tests.support.exchange.fhir_clinic import erasure_warnings, every_version
 from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError, Permission, Role
@@ -76,6 +76,32 @@ def test_a_number_that_was_withdrawn_by_hand_before_its_move_stops_the_erasure_t
         clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
 
 
+@pytest.mark.full
+def test_a_moved_number_stops_the_erasure_although_its_result_has_no_value_now(clinic):
+    clinic.load(MISFILED)
+    clinic.load(observation(value=None, of="Patient/p2", status="corrected"))
+    with pytest.raises(LedgerError, match="keep the number"):
+        clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
+
+
+@pytest.mark.full
+def test_no_erasure_demands_the_former_patients_series_for_a_sample_recorded_by_hand(clinic):
+    clinic.load(observation("o2", 5, code=code("2339-0", "Glucose")))
+    twin, nine = clinic.twins()["p1"], datetime.fromisoformat(NINE)
+    glucose, twins = twin.private_series[0].name, clinic.ledger.twins
+    twins.record(twin.id, {glucose: [(nine, 60)]})
+    twins.correct(twin.id, glucose, nine, 6, reason="a slip")
+    clinic.load(MISFILED)
+    clinic.load(MOVED)
+    (pulse,) = {each.name for each in clinic.twins()["p1"].private_series} - {glucose}
+    with pytest.raises(LedgerError, match=pulse) as refusal:
+        clinic.ledger.content.erase(clinic.twins()["p2"].id, everything=True)
+    assert glucose not in str(refusal.value)
+    erasure_warnings(clinic.ledger, twin.id, f"telemetry/{pulse}")
+    (text,) = erasure_warnings(clinic.ledger, clinic.twins()["p2"].id)
+    assert "may be this patient's" in text
+
+
 @pytest.mark.parametrize(
     ("name", "is_interrupted"),
     [("", False), *(pytest.param(it, True, marks=pytest.mark.full) for it in ("", "details"))],
@@ -115,7 +141,8 @@ def test_of_versions_about_an_erased_and_another_patient_the_newer_counts(clinic
 
 def test_a_full_export_that_still_names_an_erased_patient_changes_nothing(clinic):
     edited = observation("o9", of="Patient/p2")
-    naming = edited | {"performer": [P1]}
+    taken_by = {"extension": [{"url": "urn:example:taken-by", "valueReference": P1}]}
+    naming = edited | {"performer": [P1], "valueQuantity": edited["valueQuantity"] | taken_by}
     clinic.load(patient(), naming)
     clinic.load(edited, on_conflict="write")
     assert erasure_warnings(clinic.ledger, clinic.twins()["p1"].id) == []
@@ -187,13 +214,34 @@ def test_a_version_that_names_the_same_patients_or_another_practitioner_destroys
 def test_patients_who_name_each_other_in_a_ring_can_be_erased(clinic):
     for own, named in (("p1", "p2"), ("p2", "p3"), ("p3", "p1")):
         performer = [{"reference": f"Patient/{named}"}]
-        clinic.load(patient(own), observation(None, of=f"Patient/{own}", performer=performer))
+        clinic.load(patient(own), observation(own, of=f"Patient/{own}", performer=performer))
     first, second, third = (clinic.twins()[each].id for each in ("p1", "p2", "p3"))
     with pytest.raises(LedgerError, match=f"twin erase {third} results"):
         clinic.ledger.content.erase(first, everything=True)
     (text,) = erasure_warnings(clinic.ledger, third, "results")
     assert f"twin erase {second} results" in text
     assert [erasure_warnings(clinic.ledger, each) for each in (first, second)] == [[], []]
+
+
+@pytest.mark.full
+def test_a_link_does_not_let_the_results_go_before_an_observation_that_names_the_patient(clinic):
+    link = [{"other": {"reference": "Patient/p2"}, "type": "seealso"}]
+    clinic.load(patient(link=link), observation(), observation("o9", of="Device/d1", focus=[P1]))
+    with pytest.raises(LedgerError, match="name this patient"):
+        clinic.ledger.content.erase(clinic.twins()["p1"].id, "results")
+
+
+@pytest.mark.parametrize("cause", ["no id", *only_full(["retired", "details erased"])])
+def test_no_erasure_demands_all_results_of_another_patient_as_the_only_way(clinic, cause):
+    naming = observation(None if cause == "no id" else "o9", of="Patient/p2", performer=[P1])
+    clinic.load(patient(), patient("p2"), naming)
+    twin_id, other = (clinic.twins()[each].id for each in ("p1", "p2"))
+    if cause == "retired":
+        clinic.ledger.twins.retire(other)
+    elif cause == "details erased":
+        clinic.ledger.content.erase(other, "details")
+    (text,) = erasure_warnings(clinic.ledger, twin_id)
+    assert f"twin erase {other} results" in text
 
 
 @pytest.mark.full

@@ -1,5 +1,6 @@
 """Decides how a resource relates to the stored one of the same name. It is pure."""
 
+import json
 from collections.abc import Iterator, Sequence
 from enum import Enum
 from typing import Any
@@ -56,9 +57,14 @@ def relation(
 
 
 def differ_only_in_mentions(first: Resource, second: Resource) -> bool:
-    """Returns whether two Observations agree, but for the elements that may name other people."""
-    blank = dict.fromkeys(("focus", "performer", "note", "extension", "contained", "text"))
-    return _essence(first.content | blank) == _essence(second.content | blank)
+    """Returns whether two versions agree, but for the elements that may name other people."""
+    blank = dict.fromkeys(("focus", "performer", "note", "contained", "text"))
+    one, other = (json.loads(it.json, object_hook=_without_extension) for it in (first, second))
+    return _essence(one | blank) == _essence(other | blank)
+
+
+def _without_extension(element: dict[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in element.items() if key != "extension"}
 
 
 def _essence(content: dict[str, Any]) -> str:

@@ -25,6 +25,8 @@ SUBJECT: Final = f"{RESULTS}/subject"
 """The reference in the Observations, if they came before their Patient or Device."""
 LABELS: Final = {"patient": "FHIR-Patient", "device": "FHIR-Device"}
 """The label of a twin, by the last word but one of its id."""
+REASON: Final = "a newer version of the FHIR Observation"
+"""Part of the stored format: it tells an import's corrections from those of people."""
 
 
 class Version(NamedTuple):

@@ -1,7 +1,8 @@
 """Finds what other twins would keep of a patient who is erased.
 
 The ledger shows no link between these twins; the index does. The erasure waits for a remainder that
-is surely this patient's, and that this identity can remove. Of any other it only warns.
+is surely this patient's, and that this identity can remove without the loss of another patient's
+resources. Of any other it only warns.
 """
 
 from collections import defaultdict
@@ -10,7 +11,15 @@ from typing import Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.connection.warning import redirected, warn
-from twinledger.client.content.fhir.dossiers import DETAILS, FOLDERS, RESULTS, Dossier, is_patient
+from twinledger.client.content.fhir.dossiers import (
+    DETAILS,
+    FOLDERS,
+    REASON,
+    RESULTS,
+    Dossier,
+    is_patient,
+    measures_of,
+)
 from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.content.fhir.register import MENTION, Register
 from twinledger.client.content.opening import Opener
@@ -23,7 +32,7 @@ from twinledger.client.reading.series.corrected_hours import sample_identity
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.client.series_reads import SeriesReader
-from twinledger.exchange.fhir.resources import OBSERVATION, PATIENT
+from twinledger.exchange.fhir.resources import OBSERVATION, PATIENT, identifiers_of
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -48,15 +57,16 @@ _OBSERVED: Final = _Kind(
     " (docs/fhir.md#share-and-erase). Or erase all results of that twin: {}.",
 )
 _NAMED: Final = _Kind(
-    "an extension or a note of {} names this patient, and stays",
-    "It goes only with all details of that twin: {}.",
+    "an extension, a note or an earlier version of {} names this patient",
+    "It goes only with all details of that twin, which then takes no more imports: {}.",
 )
 _USING: Final = _Kind(
     "the Device {} names this patient, and would stay",
-    "First erase it with {}, or import a newer version of it without this patient.",
+    "First erase it with {}. If it has had other patients, you can instead import a newer version"
+    " of it without this patient.",
 )
 _USED: Final = _Kind(
-    "a version of the Device {} may name this patient, and stays",
+    "a version of {} may name this patient, and stays",
     "Whoever may erase it can destroy all its versions: {}.",
 )
 _MOVING: Final = _Kind(
@@ -67,6 +77,9 @@ MOVED: Final = _Kind(
     "the corrections of {} keep the number of a result that has changed its patient",
     "It goes only with that series: {}. That twin's own results can then be brought back"
     " (docs/fhir.md#a-moved-number).",
+)
+_CORRECTED: Final = MOVED._replace(
+    fact="the corrections of {} keep a number that may be this patient's"
 )
 
 
@@ -106,8 +119,9 @@ class Search:
             formers = {it for each in moved for it in register.twins_with(each)}
             for twin_id in sorted(formers - {twin.id}):
                 with suppress_codes(Code.TWIN_NOT_FOUND):
-                    await self._check_former(await self._twin(twin_id), moved)
-            named = {it for each in own.resources() for it in register.patients_of(each)}
+                    await self._check_former(await self._twin(twin_id), own, moved)
+            observations = (each for each in own.resources() if each.kind == OBSERVATION)
+            named = {it for each in observations for it in register.patients_of(each)}
             self._may_be_awaited = DETAILS not in folders and bool(named - {twin.id})
             is_whole = DETAILS in folders or not parts_of(twin, DETAILS)
             await self._find_mentions(own, names, FOLDERS if is_whole else (RESULTS,))
@@ -138,22 +152,29 @@ class Search:
         self._unread += [twin.id] * bool(dossier.unreadable or twin.partial)
         return dossier
 
-    async def _check_former(self, twin: Twin, names: Collection[str]) -> None:
+    async def _check_former(self, twin: Twin, own: Dossier, names: Collection[str]) -> None:
         dossier = await self._dossier(twin, [RESULTS])
         if any(map(dossier.stored_of, names)):
             await self._note(_MOVING, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
-        else:
-            for each in await self._keeping(twin, dossier):
-                await self._note(
-                    MOVED, twin, TOP + each, [operations.erase_series(twin.id, [each])]
-                )
+            return
+        measures = measures_of(it for each in names for it in own.stored_of(each))
+        tests = {self._register.series_of(twin.id, each) for each in measures}
+        for each, is_by_import in (await self._keeping(twin, dossier)).items():
+            if is_by_import or each in tests:
+                erasure = operations.erase_series(twin.id, [each])
+                await self._note(MOVED, twin, TOP + each, [erasure])
+            else:  # it may be a sample that somebody recorded by hand
+                self._remains[_CORRECTED].add((twin.id, TOP + each))
 
-    async def _keeping(self, twin: Twin, dossier: Dossier) -> list[str]:
-        """Returns the series whose corrections have a number that no stored version has."""
+    async def _keeping(self, twin: Twin, dossier: Dossier) -> dict[str, bool]:
+        """Returns the series whose corrections have a number that no stored version has.
+
+        With each comes whether an import made such a correction.
+        """
         has_lost = any(each.erased for each in parts_of(twin, RESULTS))
         if not has_lost or dossier.unreadable or self._register.is_new:
-            return []
-        stored, keeping = defaultdict[str, set[bytes]](set), []
+            return {}
+        stored, keeping = defaultdict[str, set[bytes]](set), {}
         for it in (result for each in dossier.resources() for result in each.results):
             if it.measure:
                 name = self._register.series_of(twin.id, it.measure)
@@ -161,15 +182,19 @@ class Search:
         for name in (each.name for each in twin.private_series):
             reader = SeriesReader(self._writer.session, self._reads, twin.id, name)
             with suppress_codes(Code.SERIES_ERASED), redirected(lambda _: None):
-                if _has_other_number(await reader.corrections(None, None), stored[name]):
-                    keeping.append(name)
+                corrections = await reader.corrections(None, None)
+                if times_us := _times_of_other_numbers(corrections, stored[name]):
+                    own = (
+                        it for each in corrections if each.reason == REASON for it in each.changes
+                    )
+                    keeping[name] = any(each.time_us in times_us for each in own)
                 elif any(it.kind != "erased" for it in (await reader.samples(None, None)).gaps):
                     self._unread.append(twin.id)
         return keeping
 
     async def _find_mentions(self, own: Dossier, names: set[str], folders: Sequence[str]) -> None:
         register = self._register
-        links = {it for each in own.resources() if each.kind == PATIENT for it in each.links}
+        links = {it for each in own.present() if each.kind == PATIENT for it in each.links}
         linked = _twins_named(register, links) if DETAILS in folders else set()
         others = {it for each in names for it in register.twins_with(MENTION + each)}
         for twin_id in sorted(
@@ -184,7 +209,7 @@ class Search:
                 await self._check_observations(twin, dossier, own.twin_id, names)
                 await self._check_details(twin, dossier, own.twin_id, names)
                 for each in await self._keeping(twin, dossier) if twin_id in others else ():
-                    self._remains[MOVED].add((twin_id, TOP + each))  # it may be that twin's own
+                    self._remains[_CORRECTED].add((twin_id, TOP + each))
 
     async def _unindexed(self, twin_id: str) -> set[str]:
         """Returns all twins of the same source, if the index may lack some of their references."""
@@ -199,10 +224,13 @@ class Search:
     ) -> None:
         observations = (each for each in dossier.resources() if each.kind == OBSERVATION)
         if naming := [each for each in observations if not names.isdisjoint(each.mentions)]:
-            is_sure = any(patient_id in self._register.patients_of(each) for each in naming)
-            must_wait = is_sure and not self._may_be_awaited
-            erasures = _erasures(twin, f"file/{RESULTS}") if must_wait else []
-            await self._note(_OBSERVED, twin, RESULTS, erasures)
+            sure = [each for each in naming if patient_id in self._register.patients_of(each)]
+            is_editable = any("#" not in it.name or identifiers_of(it.content) for it in sure)
+            must_wait = sure and not self._may_be_awaited
+            if must_wait and await self._spares_others(twin, dossier, patient_id, is_editable):
+                await self._note(_OBSERVED, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
+            else:
+                self._remains[_OBSERVED].add((twin.id, RESULTS))
 
     async def _check_details(
         self, twin: Twin, dossier: Dossier, patient_id: str, names: set[str]
@@ -210,17 +238,42 @@ class Search:
         for each in dossier.resources():
             if each.kind == OBSERVATION or names.isdisjoint(each.mentions):
                 continue
-            if names.isdisjoint(each.links):
-                self._remains[_NAMED].add((twin.id, DETAILS))
-            elif each.kind == PATIENT:
+            is_present = not names.isdisjoint(each.links) and each in dossier.present()
+            if is_present and each.kind == PATIENT:
                 self._remains[_LINKED].add((twin.id, "--all"))
-            elif each in dossier.present() and await self._must_go_first(twin, patient_id):
-                self._obstacles[_USING].add((twin.id, DETAILS))
+                continue
+            if is_present:
+                is_sure = await self._has_patient(twin, patient_id)
             else:
-                self._remains[_USED].add((twin.id, DETAILS))
+                is_sure = patient_id in self._register.patients_of(each)
+            must_wait = is_sure and await self._spares_others(twin, dossier, patient_id, is_present)
+            if must_wait and await self._may(_erasures(twin, DETAILS)):
+                self._obstacles[_USING if is_present else _NAMED].add((twin.id, DETAILS))
+            else:
+                self._remains[_NAMED if is_sure and not is_present else _USED].add(
+                    (twin.id, DETAILS)
+                )
 
-    async def _must_go_first(self, device: Twin, patient_id: str) -> bool:
-        """Returns whether a Device surely has this patient, and this identity can erase it.
+    async def _spares_others(
+        self, twin: Twin, dossier: Dossier, patient_id: str, is_editable: bool
+    ) -> bool:
+        """Returns whether a twin takes a newer version, or has no other patient's data to lose."""
+        if is_editable and not (twin.retired or any(map(dossier.has_lost, FOLDERS))):
+            return True
+        patients = {*filter(is_patient, [twin.id])}
+        for each in dossier.resources():
+            named = self._register.patients_of(each)
+            if each.links and not named:  # a patient whom no import has brought
+                return False
+            patients |= named
+        try:
+            others = [await self._twin(each) for each in patients - {patient_id}]
+        except LedgerError:
+            return False
+        return all(it.erased for each in others for it in each.contents)
+
+    async def _has_patient(self, device: Twin, patient_id: str) -> bool:
+        """Returns whether a Device surely has this patient.
 
         Two bundles may share a urn, so the twin that the import took for its patient decides.
         """
@@ -228,7 +281,7 @@ class Search:
             value = (await self._opener.open_one(each.reference, frozenset(), self._seconds)).value
             if isinstance(value, dict) and value.get("patient", patient_id) != patient_id:
                 return False
-        return await self._may(_erasures(device, DETAILS))
+        return True
 
     async def _note(self, kind: _Kind, twin: Twin, name: str, erasures: list[Operation]) -> None:
         """Notes a remainder. It must go first if there are erasures, and they are allowed."""
@@ -272,14 +325,15 @@ def _erasures(twin: Twin, name: str) -> list[Operation]:
     return [operations.erase_content(twin.id, each) for each in paths]
 
 
-def _has_other_number(corrections: Sequence[Correction], stored: set[bytes]) -> bool:
-    """Returns whether a changed sample did not begin as one of the stored ones."""
-    known = set(stored)
+def _times_of_other_numbers(corrections: Sequence[Correction], stored: set[bytes]) -> set[int]:
+    """Returns the times of the changed samples that did not begin as one of the stored ones."""
+    known, times_us = set(stored), set[int]()
     for it in (it for each in corrections for it in each.changes):
-        if sample_identity(it.time_us, it.old) not in known:
-            return True
-        known.add(sample_identity(it.time_us, it.new))
-    return False
+        if sample_identity(it.time_us, it.old) in known:
+            known.add(sample_identity(it.time_us, it.new))
+        else:
+            times_us.add(it.time_us)
+    return times_us
 
 
 def _names_of(patient: Dossier) -> set[str]:

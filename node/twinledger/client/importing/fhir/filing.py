@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import cache
 from typing import Final, NamedTuple
 
@@ -30,8 +31,11 @@ _NO_SUBJECT: Final = "the Observation's subject is no Patient or Device"
 _UNKNOWN: Final = "the subject's urn or identifier is of no known Patient or Device; import it too"
 _AMBIGUOUS: Final = "the subject's urn or identifier is of several Patients or Devices"
 _MIXED: Final = "the subject's reference and its identifier are of different Patients or Devices"
-_ERASED: Final = "the twin's details or results were erased, and an import does not bring them back"
-_NAMES_ERASED: Final = "the Observation names a patient who was erased; take that reference out"
+_ERASED: Final = (
+    "the details or results of the twin, or of one to which this result has moved, were erased, and"
+    " an import does not bring them back"
+)
+_NAMES_ERASED: Final = "the resource names a patient who was erased; take that reference out"
 _SERIES_ERASED: Final = "the series of this test was erased, and an import does not bring it back"
 _UNREADABLE: Final = "this identity may not read all that the twin has, so it cannot compare"
 _CLOSED: Final = "the twin is retired, or another member owns it"
@@ -296,9 +300,9 @@ class Filing:
         return self.obstacle(twin_id, folder_of(resource.kind))
 
     def _names_erased(self, located: Located) -> bool:
-        """Returns whether an Observation names an erased patient whom the stored one does not."""
+        """Returns whether a resource newly names an erased patient, other than by a `link`."""
         resource, patients_of = located.entry.resource, self._register.patients_of
-        named = patients_of(resource) if resource.kind == OBSERVATION else set()
+        named = patients_of(resource) - patients_of(replace(resource, mentions=resource.links))
         for each in self._dossiers[located.twin_id].versions.get(located.name, [])[-1:]:
             named -= patients_of(each.resource) if each.resource else set()
         return any(each.is_erased for each in filter(None, map(self._dossiers.get, named)))

@@ -12,7 +12,7 @@ from itertools import chain
 from typing import Any, Final
 
 from twinledger.client.connection.warning import redirected
-from twinledger.client.content.fhir.dossiers import Dossier
+from twinledger.client.content.fhir.dossiers import REASON, Dossier
 from twinledger.client.content.fhir.register import Register
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.findings import cause_of
@@ -31,8 +31,6 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.series.corrections import Correction, SampleChange
 
-REASON: Final = "a newer version of the FHIR Observation"
-"""Part of the stored format: it tells an import's corrections from those of people."""
 SERIES_MAX: Final = 480
 """For one twin. Each has a legend, and a device may give a twin 512 private values and files."""
 _ALL: Final = Position("all files")
