@@ -16,7 +16,6 @@ from twinledger.client.samples import Samples
 from twinledger.client.series_reads import SeriesReader
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, events_in, is_log_of, is_log_series
 from twinledger.exchange.epcis.events import Event
-from twinledger.exchange.epcis.sensors import Reading
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
@@ -71,11 +70,11 @@ def live_bindings(series: PrivateSeries, time_us: int) -> list[SeriesBinding]:
     return [it for it in series.bindings if not it.erased and it.from_us <= time_us < it.to_us]
 
 
-def erased_series(private: Iterable[PrivateSeries], readings: Sequence[Reading]) -> str:
-    """Returns the name of a series from which one of some readings was erased; else nothing."""
+def erased_series(private: Iterable[PrivateSeries], samples: Sequence[tuple[str, int]]) -> str:
+    """Returns the name of a series that was erased at one of some series and times; or ""."""
     for series in private:
         if any(each.erased for each in series.bindings) and any(
-            it.series == series.name and not live_bindings(series, it.time_us) for it in readings
+            name == series.name and not live_bindings(series, time_us) for name, time_us in samples
         ):
             return series.name
     return ""

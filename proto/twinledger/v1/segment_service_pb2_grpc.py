@@ -124,7 +124,8 @@ class SegmentServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ListSegments(self, request, context):
-        """Lists the entries of a day's segments. For admins and auditors, at a holder's node.
+        """Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
+        holder's node.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

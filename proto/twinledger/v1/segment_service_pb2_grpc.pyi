@@ -54,7 +54,9 @@ class SegmentServiceStub:
         twinledger.v1.segment_service_pb2.ListSegmentsRequest,
         twinledger.v1.segment_service_pb2.ListSegmentsResponse,
     ]
-    """Lists the entries of a day's segments. For admins and auditors, at a holder's node."""
+    """Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
+    holder's node.
+    """
 
     ReadSegment: grpc.UnaryStreamMultiCallable[
         twinledger.v1.segment_service_pb2.ReadSegmentRequest,
@@ -123,7 +125,9 @@ class SegmentServiceAsyncStub:
         twinledger.v1.segment_service_pb2.ListSegmentsRequest,
         twinledger.v1.segment_service_pb2.ListSegmentsResponse,
     ]
-    """Lists the entries of a day's segments. For admins and auditors, at a holder's node."""
+    """Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
+    holder's node.
+    """
 
     ReadSegment: grpc.aio.UnaryStreamMultiCallable[
         twinledger.v1.segment_service_pb2.ReadSegmentRequest,
@@ -202,7 +206,9 @@ class SegmentServiceServicer(metaclass=abc.ABCMeta):
         request: twinledger.v1.segment_service_pb2.ListSegmentsRequest,
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.segment_service_pb2.ListSegmentsResponse, collections.abc.Awaitable[twinledger.v1.segment_service_pb2.ListSegmentsResponse]]:
-        """Lists the entries of a day's segments. For admins and auditors, at a holder's node."""
+        """Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
+        holder's node.
+        """
 
     @abc.abstractmethod
     def ReadSegment(

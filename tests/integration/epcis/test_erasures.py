@@ -131,11 +131,24 @@ def test_a_removal_that_the_ledger_refuses_asks_for_no_change_of_the_log(site, t
         maker.content.unshare(box_id, "temperature", ["member:maker"])
 
 
-def test_whoever_erases_private_facts_hears_that_their_events_stay(site, tmp_path):
-    (pallet, _), (box, box_id), maker = new_box(), new_box(), site.client()
-    maker.imports.load(document(tmp_path, packing(6, pallet, box)), **FOR_POLAR)
-    with pytest.warns(LedgerWarning, match="stay with their readers"):
+def test_an_erasure_of_private_facts_takes_their_events_along(site, tmp_path):
+    (pallet, pallet_id), (box, box_id), maker = new_box(), new_box(), site.client()
+    (other, _), fan = new_box(), "urn:twinledger:twin:fan"
+    kept = packing(7, pallet, other)
+    path = document(tmp_path, packing(5, pallet, fan), packing(6, pallet, box), kept)
+    maker.imports.load(path, **FOR_POLAR)
+    with pytest.raises(LedgerError, match="would keep them"):
+        maker.content.unshare(pallet_id, "epcis", ["member:polar"])
+    for twin_id in ("fan", box_id):
+        with pytest.raises(LedgerError, match="would keep them") as refusal:
+            maker.content.erase(twin_id, everything=True)
+    maker.content.erase("epcis:maker", series := log_series(refusal, "erase"))
+    with strictly():
         maker.content.erase(box_id, everything=True)
+        maker.content.erase("fan", everything=True)
+    maker.content.share("epcis:maker", series, ["member:polar"], make_private=True)
+    maker.imports.load(path, skip_refused=True, **FOR_POLAR)
+    assert export(maker, tmp_path / "rest.json")[0] == [kept]
 
 
 def test_the_printed_steps_of_an_erasure_work_where_models_are_required(

@@ -200,3 +200,11 @@ def test_a_repeat_does_not_undo_a_persons_return_to_an_earlier_value(site, load,
 def test_a_reading_of_null_is_counted(plan):
     made = plan(measuring(6, new_box()[0], {4: None, 5: 5.0}))
     assert made.losses == {"sensor values that are no plain numbers": 1}
+
+
+def test_the_plan_counts_a_reading_of_two_events_as_merged(load):
+    box, _ = new_box()
+    made = load(measuring(6, box, {4: 4.0, 5: 5.0}), measuring(7, box, {5: 5.0}))
+    readings = made.accounts["readings"]
+    assert (readings.read, readings.new, readings.merged) == (5, 4, 1)
+    assert "include 2 samples with events and facts" in str(made)

@@ -6,17 +6,16 @@ from tests.support.exchange.epcis import (
     PARTIES,
     declared,
     document,
+    doubts,
     event,
     new_box,
     packing,
     passage,
+    record_facts,
     related,
 )
-from twinledger.client import Permission
+from twinledger.client import Permission, SampleChange
 from twinledger.client.importing.epcis.vouching import Writers
-from twinledger.exchange.epcis.events import read_event
-from twinledger.exchange.epcis.facts import facts_of
-from twinledger.ledger.roles import Role
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -29,18 +28,6 @@ def forge(site, twin_id, *facts):
     """Records facts of 10 o'clock as a member that may only record telemetry."""
     site.client().access.grant(twin_id, "member:polar", [Permission.WRITE], path="telemetry")
     site.client(POLAR).twins.record(twin_id, {"epcis": [(TEN_US, it) for it in facts]})
-
-
-def record_facts(ledger, *events):
-    """Records the facts of events by hand, and changes no state."""
-    for each in map(read_event, events):
-        for twin_id, fact in facts_of(each, with_properties=True):
-            ledger.twins.record(twin_id, {"epcis": [(fact.time_us, dict(fact.entries))]})
-
-
-def doubts(plan):
-    codes = ("DOUBTFUL_FACT", "NOT_RESTORED")
-    return " ".join(str(each) for each in plan.warnings if each.code in codes)
 
 
 def disposition(site, twin_id):
@@ -96,7 +83,7 @@ def test_a_private_fact_without_an_event_brings_no_earlier_value_back(site, load
     for hour, state in ((3, "active"), (4, "recalled"), (12, "damaged")):
         load(last := event(hour, epcList=[box], disposition=state), **PRIVATE)
     forge(site, box_id, {"disposition": "active"})
-    assert "by an unknown writer" in doubts(load(declared(last), **PRIVATE))
+    assert "by polar/admin" in doubts(load(declared(last), **PRIVATE))
     assert disposition(site, box_id) == "recalled"
 
 
@@ -125,7 +112,7 @@ def test_a_writer_that_lost_the_right_cannot_keep_its_value_in_place(site, load)
     assert ("by polar/admin" in doubts(made), disposition(site, box_id)) == (True, "recalled")
 
 
-def test_a_fact_of_an_unknown_writer_keeps_the_state_and_the_plan_says_so(site, load):
+def test_a_fact_of_an_unknown_right_keeps_the_state_and_the_plan_says_so(site, load):
     box, box_id = new_box()
     load(event(3, epcList=[box], disposition="active"), **PRIVATE)
     forge(site, box_id, {"disposition": "active"})
@@ -182,18 +169,6 @@ def test_facts_that_were_recorded_ahead_of_their_event_hide_no_doubt(site, load)
     assert (related(site, pallet_id), disposition(site, box_id)) == ({box_id}, "recalled")
 
 
-def test_a_device_cannot_vouch_for_its_fact_in_its_members_log(site, load):
-    (pallet, pallet_id), (box, box_id) = new_box(), new_box()
-    load(event(3, epcList=[pallet, box]))
-    site.admit("maker/probe", role=Role.DEVICE)
-    record_facts(
-        device := site.client("maker/probe"), false := packing(10, pallet, action="DELETE")
-    )
-    device.twins.record("epcis:maker", {"events": [(TEN_US, read_event(false).text)]})
-    assert "by maker/probe" in doubts(load(packing(5, pallet, box)))
-    assert related(site, pallet_id) == {box_id}
-
-
 def test_a_cumulative_file_with_a_later_event_reads_no_writers(site, load, monkeypatch):
     (pallet, _), (box, box_id) = new_box(), new_box()
     load(first := packing(3, pallet, box, disposition="active"))
@@ -225,7 +200,7 @@ def test_a_fact_without_the_right_prevents_no_hand_over(site, load):
     assert "you offer" in str(made)
 
 
-def test_a_private_unpacking_of_an_unknown_writer_keeps_the_state_and_the_plan_says_so(site, load):
+def test_a_private_unpacking_of_an_unknown_right_keeps_the_state_and_the_plan_says_so(site, load):
     (pallet, pallet_id), (box, _) = new_box(), new_box()
     load(event(3, epcList=[pallet, box], disposition="active"), **PRIVATE)
     forge(site, pallet_id, {"action": "DELETE", "relationship": "contains"})
@@ -233,12 +208,25 @@ def test_a_private_unpacking_of_an_unknown_writer_keeps_the_state_and_the_plan_s
     assert ("Not changed" in doubts(made), related(site, pallet_id)) == (True, set())
 
 
-def test_the_log_does_not_vouch_for_a_withdrawn_fact_that_is_recorded_again(site, load):
+@pytest.mark.parametrize("options", [{}, PRIVATE])
+def test_a_withdrawn_fact_that_another_records_again_does_not_count(site, load, options):
     box, box_id = new_box()
     first, second = (event(at, epcList=[box], disposition=it) for at, it in ((4, "a"), (5, "b")))
-    load(event(3, epcList=[box], disposition="active"), first, second, **PRIVATE)
-    load(declared(first), **PRIVATE)
+    load(event(3, epcList=[box], disposition="active"), first, second, **options)
+    load(declared(first), **options)
     forge(site, box_id, {"bizStep": "storing"})
     record_facts(site.client(POLAR), first)
-    load(declared(second), **PRIVATE)
+    load(declared(second), **options)
+    assert disposition(site, box_id) == "active"
+
+
+def test_a_corrected_private_fact_is_not_its_first_writers(site, load):
+    box, box_id = new_box()
+    for hour, state in ((3, "active"), (4, "recalled"), (12, "damaged")):
+        load(last := event(hour, epcList=[box], disposition=state), **PRIVATE)
+    site.client().access.grant(box_id, "member:polar", [Permission.CORRECT], path="telemetry")
+    time_us, old = [*site.client().twins.samples(box_id, "epcis")][1]
+    change = SampleChange(time_us, old, old | {"disposition": "sold"})
+    site.client(POLAR).twins.correct_many(box_id, "epcis", [change], reason="A slip")
+    assert "by an unknown writer" in doubts(load(declared(last), by="maker/admin", **PRIVATE))
     assert disposition(site, box_id) == "active"

@@ -60,9 +60,12 @@ def test_samples_need_a_reader_and_a_grant_and_files_an_own_auditor(ledger):
         "clinic/auditor": {*samples, "entries", "chunk", "time_us"},
         "clinic/second": {*samples, "entries", "chunk"},  # it cannot speak for the first's mirror
         "insurer": {*samples, "entries"},
-        "insurer/granted": samples,
+        "insurer/granted": {*samples, "entries"},
+        "insurer/clerk": {"entries"},  # as a watch of the collection would show them
+        "insurer/meter": {"entries"},
         "port": {"entries"},
-    } | {name: set() for name in ("insurer/clerk", "insurer/meter", "port/granted")}
+        "port/granted": set(),
+    }
     assert {name: served(ward, name) for name in expected} == expected
     ward.run(ward.transport().confirm("m", retired=True))
     ward.client.identities.revoke("clinic/auditor")

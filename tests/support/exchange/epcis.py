@@ -4,6 +4,9 @@ import json
 from itertools import count
 from pathlib import Path
 
+from twinledger.exchange.epcis.events import read_event
+from twinledger.exchange.epcis.facts import facts_of
+
 GLNS = {"maker": "9521234000006", "polar": "9521235000005", "swift": "9521236000004"}
 PARTIES = {gln: member for member, gln in GLNS.items()}
 _NUMBERS = count(1)
@@ -63,6 +66,18 @@ def document(folder: Path, *events, **fields) -> Path:
     path = folder / f"events-{next(_NUMBERS)}.json"
     path.write_text(json.dumps(content | fields), encoding="utf-8")
     return path
+
+
+def record_facts(ledger, *events):
+    """Records the facts of events by hand, and changes no state."""
+    for each in map(read_event, events):
+        for twin_id, fact in facts_of(each, with_properties=True):
+            ledger.twins.record(twin_id, {"epcis": [(fact.time_us, dict(fact.entries))]})
+
+
+def doubts(plan):
+    codes = ("DOUBTFUL_FACT", "NOT_RESTORED")
+    return " ".join(str(each) for each in plan.warnings if each.code in codes)
 
 
 def related(site, twin_id, name="contains"):

@@ -1,4 +1,4 @@
-"""Stops an erasure, or a removal of readers, that would miss readings in logged EPCIS events."""
+"""Stops an erasure, or a removal of readers, that would miss samples in logged EPCIS events."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing
@@ -14,7 +14,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, may_have_readings
 from twinledger.exchange.epcis.events import Event
-from twinledger.exchange.epcis.facts import SERIES
+from twinledger.exchange.epcis.facts import SERIES, facts_of
 from twinledger.exchange.epcis.identifiers import has_key
 from twinledger.exchange.epcis.sensors import sensed
 from twinledger.inputs.findings import findings
@@ -31,9 +31,9 @@ _KEEP_A_COPY: Final = " To import those again, keep their files or export them a
 async def check_logs(
     session: Session, reads: Reads, selection: Selection, removed: frozenset[str] | None
 ) -> None:
-    """Raises BAD_REQUEST if the own member's log would keep readings, and warns of other logs.
+    """Raises BAD_REQUEST if the own member's log would keep samples, and warns of other logs.
 
-    `removed` has the readers that are to lose the readings; it is None for an erasure.
+    `removed` has the readers that are to lose the samples; it is None for an erasure.
     """
     twin, periods = selection.twin, selection.series.periods
     if twin.id.startswith(LOG_PREFIX):
@@ -49,7 +49,7 @@ async def check_logs(
 
 
 class _Search:
-    """Looks for some readings of one twin in all private logs, each up to its first such event.
+    """Looks for some samples of one twin in all private logs, each up to its first such event.
 
     Attributes:
         staying: The readers that stay, for each period of the twin that loses some.
@@ -80,10 +80,11 @@ class _Search:
 
     async def run(self) -> None:
         every = await logs(self._reads)
+        has_facts = not self.staying.keys().isdisjoint(self._periods.get(SERIES, ()))
         for log, series in ((it, each) for it in every for each in it.private_series):
-            if may_have_readings(log.id, series.name, self._twin.id):
+            if has_facts or may_have_readings(log.id, series.name, self._twin.id):
                 await self._search(log, series)
-        if has_key(self._twin.id):  # whoever records a private sample is one of its readers
+        if has_facts or has_key(self._twin.id):  # a private sample's writer is among its readers
             members = named_holders({it for each in self.staying for it in each.readers})
             hidden = await members_with_hidden_logs(self._session, self._reads, members, every)
             self.unread += [LOG_PREFIX + each for each in hidden]
@@ -121,10 +122,12 @@ class _Search:
             self.unread.append(f"{series.name} of {log.id}")
 
     def _periods_of(self, event: Event) -> set[SeriesBinding]:
-        """Returns the twin's periods that have readings of an event."""
+        """Returns the twin's periods that have readings or facts of an event."""
         twin_ids, readings, _ = sensed(event)
-        own = readings if self._twin.id in twin_ids else ()
-        return {it for each in own for it in _at(each.time_us, self._periods.get(each.series, ()))}
+        own = [each[:2] for each in readings] if self._twin.id in twin_ids else []
+        if any(it == self._twin.id for it, _ in facts_of(event, with_properties=True)):
+            own.append((SERIES, event.time_us))
+        return {it for name, time_us in own for it in _at(time_us, self._periods.get(name, ()))}
 
     def _command(self, log: Twin, series: PrivateSeries) -> str:
         losers = self._all_losers(series)
@@ -138,7 +141,7 @@ class _Search:
 
     def conclude(self) -> None:
         member = self._session.identity.member if self._session.identity else ""
-        subject = f"these readings of {self._twin.name}"
+        subject = f"these samples of {self._twin.name}"
         if own := [self._command(*each) for each in self._copies if each[0].owner == member]:
             detail = f"your member's EPCIS events have {subject} too, and would keep them"
             step = f"First run {' and '.join(own)}. That reaches all events of the series"
@@ -149,11 +152,6 @@ class _Search:
             f" {self._command(log, series)}."
             for log, series in self._copies
         ]
-        if not self.staying.keys().isdisjoint(self._periods.get(SERIES, ())):
-            texts.append(
-                f"the EPCIS events that state the facts of {self._twin.name} stay with their"
-                " readers, until the private series of their log is erased or unshared too."
-            )
         if self.unread:
             texts.append(
                 f"EPCIS events may have {subject} too, since this could not be read:"

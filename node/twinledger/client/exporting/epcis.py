@@ -176,13 +176,14 @@ class _Document:
 
     async def _has_erased_reading(self, event: Event) -> bool:
         twin_ids, readings, _ = sensed(event)
+        samples = [each[:2] for each in readings]
         for twin_id in twin_ids:
             if twin_id not in self._private:
                 self._private[twin_id] = ()
                 with suppress_codes(Code.TWIN_NOT_FOUND):
                     twin = await self._export.reads.complete_twin(twin_id)
                     self._private[twin_id] = twin.private_series
-            if erased_series(self._private[twin_id], readings):
+            if erased_series(self._private[twin_id], samples):
                 return True
         return False
 

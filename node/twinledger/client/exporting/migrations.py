@@ -16,10 +16,11 @@ from typing import Any, Final
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.exporting.private_samples import end_of, origins_of_samples
+from twinledger.client.exporting.private_samples import end_of
 from twinledger.client.exporting.snapshot import updates_between, with_needed
 from twinledger.client.exporting.spool import SpooledTwin
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
+from twinledger.client.private_series.reading.origins import SegmentOrigins
 from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
@@ -153,10 +154,13 @@ class Migrations:
             return
         calls = HolderCalls(self._session, self._reads)
         pages = SeriesPages(calls, entry.twin.id, record, self._source.height)
+        origins = SegmentOrigins(calls)
         try:
-            async for time_us, origin in origins_of_samples(pages, end_of(self._source)):
-                model_index = bisect_left(migrations, (origin.height, origin.index))
-                timeline.note_sample(record.name, time_us, model_index)
+            async for page in pages.read(0, end_of(self._source), "samples"):
+                for sample in page.samples:
+                    origin = await origins.of(page.record, sample)
+                    model_index = bisect_left(migrations, (origin.height, origin.index))
+                    timeline.note_sample(record.name, sample.time_us, model_index)
         except LedgerError as error:
             if error.code not in _UNLISTED:
                 raise

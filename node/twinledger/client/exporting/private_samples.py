@@ -1,26 +1,22 @@
 """Writes the private samples of a twin that this identity may read, and counts what it lacks."""
 
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 from itertools import groupby
 from operator import itemgetter
 from typing import Final
 
-from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.exporting.spool import SpooledTwin
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
-from twinledger.client.private_series.reading.pages import SeriesPages, require
+from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.exchange.archive.manifest import Omission, Source
 from twinledger.exchange.writers.writer import HourOfSamples, Writer
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.checking.several_series import SERIES_MAX, SeveralSeries
 from twinledger.proofs.series.gaps import GapKind
 from twinledger.twins.private.bindings import PrivateSeries
-from twinledger.twins.private.days import SegmentEntry
-from twinledger.twins.records import Origin
-from twinledger.v1.segment_service_pb2 import ListSegmentsRequest
 
 _OMISSIONS: Final = {
     GapKind.PRIVATE: Omission.OTHERS_SAMPLES,
@@ -51,30 +47,6 @@ async def write_private_samples(calls: HolderCalls, entry: SpooledTwin, writer: 
                 omissions.add(Omission.LATER_SAMPLES)
         omissions.update(_OMISSIONS.get(it.kind, Omission.FAULTY_SAMPLES) for it in pages.gaps)
     writer.left_out.update(omissions)
-
-
-async def origins_of_samples(pages: SeriesPages, to_us: int) -> AsyncIterator[tuple[int, Origin]]:
-    """Yields each sample's time and transaction. For a sealed one, that is a holder's word."""
-    async for page in pages.read(0, to_us, "samples"):
-        origins: dict[tuple[int, int, int], Origin] = {}
-        for it in page.samples:
-            key = it.binding, it.time_us // DAY_US, it.segment
-            if it.origin is None and key not in origins:
-                binding = page.record.bindings[it.binding]
-                request = ListSegmentsRequest(
-                    collection=binding.collection, day=key[1], after=it.segment - 1
-                )
-                entries = await pages.calls.best(binding.readers, partial(_entries, request))
-                origins |= {(*key[:2], each.number): each.origin for each in entries}
-            yield it.time_us, it.origin or origins[key]
-
-
-async def _entries(
-    request: ListSegmentsRequest, node: RemoteNode, seconds: float
-) -> tuple[list[SegmentEntry], int]:
-    page = await node.segments.ListSegments(request, timeout=seconds)
-    require(page.entries, "it lists no segment of a sealed sample")
-    return [SegmentEntry.decode(*each) for each in enumerate(page.entries, request.after + 1)], 0
 
 
 def end_of(source: Source) -> int:

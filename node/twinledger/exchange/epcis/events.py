@@ -24,6 +24,8 @@ _LISTS: Final = {
     "AssociationEvent": ("childEPCs", "childQuantityList"),
     "TransformationEvent": ("outputEPCList", "outputQuantityList"),
 }
+STEPS: Final = ("shipping", "receiving", "void_shipping")
+"""The business steps that make or end a hand-over."""
 RELAYED_KEY: Final = "twinledger:relayed"
 """A log has it in the events that an export has named as another member's."""
 _NOT_OF_THE_EVENT: Final = ("@context", "recordTime", "errorDeclaration", RELAYED_KEY)

@@ -20,7 +20,8 @@ from twinledger.node.segments.mirrors import MirrorWord
 from twinledger.node.segments.upkeep import Upkeep
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.content.segment_files import Copy, DayId
-from twinledger.twins.private.bindings import private_series_of
+from twinledger.twins.private.bindings import private_series_of, reads_collection
+from twinledger.twins.private.collections import find_collection
 from twinledger.twins.private.days import find_day
 from twinledger.v1 import segment_service_pb2 as pb
 
@@ -44,6 +45,9 @@ class Serving:
         day = DayId(request.collection, request.day)
 
         def page(state: ChainReader) -> pb.ListSegmentsResponse:
+            visibility, collection = visibility_of(caller, state), find_collection(state, day[0])
+            if not (visibility.whole or reads_collection(visibility.reader, collection)):
+                raise LedgerError(Code.ACCESS_DENIED, "only its readers may list a collection")
             self.held.require(state, day)
             entries = self.held.entries(state, *day, request.after, request.after + MAX_PAGE)
             seal, encoded = self.held.seal(state, *day), [each.encode() for each in entries]

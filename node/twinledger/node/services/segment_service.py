@@ -85,7 +85,7 @@ class SegmentService:
         """Stores a segment or a seal here and at another holder."""
         return self.segments.staging.stage(requests, caller)
 
-    @rpc(Audience.LEDGER_READERS, FIELDS)
+    @rpc(Audience.PER_CALLER, FIELDS)
     async def list_segments(
         self, request: pb.ListSegmentsRequest, caller: Caller
     ) -> pb.ListSegmentsResponse:

@@ -15,7 +15,7 @@ from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.state import StateView, decode_leaf, split_leaf
 from twinledger.twins.access import READ_ALL
 from twinledger.twins.content.rights import is_reader
-from twinledger.twins.private.collections import EVERY_MEMBER, collection_id, is_holder
+from twinledger.twins.private.collections import EVERY_MEMBER, Collection, collection_id, is_holder
 from twinledger.twins.private.keys import KeyParts, split_key
 from twinledger.twins.records import Origin
 
@@ -122,6 +122,12 @@ class SeriesBinding:
     def to_json(self) -> Any:
         """Returns its JSON form, which has the fields about custody only for a leg."""
         return record_to_json(self, without=() if self.custodian else _LEG_FIELDS)
+
+
+def reads_collection(caller: IdentityRecord, it: Collection | None) -> bool:
+    """Returns whether an identity is among a collection's readers, who learn of each segment."""
+    widest = it and SeriesBinding(it.owner, it.readers, it.keep_days, 0, 0, 0)
+    return bool(widest and widest.is_read_by(caller))
 
 
 def _binding_value(it: SeriesBinding) -> list[object]:

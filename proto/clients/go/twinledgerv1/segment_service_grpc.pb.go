@@ -49,7 +49,8 @@ type SegmentServiceClient interface {
 	// Stores a segment or a seal at this node and another holder, before its transaction is sent. The
 	// stream ends without an error once enough holders have it on disk.
 	StageSegment(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StageSegmentRequest, StageSegmentResponse], error)
-	// Lists the entries of a day's segments. For admins and auditors, at a holder's node.
+	// Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
+	// holder's node.
 	ListSegments(ctx context.Context, in *ListSegmentsRequest, opts ...grpc.CallOption) (*ListSegmentsResponse, error)
 	// Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node.
 	ReadSegment(ctx context.Context, in *ReadSegmentRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadSegmentResponse], error)
@@ -200,7 +201,8 @@ type SegmentServiceServer interface {
 	// Stores a segment or a seal at this node and another holder, before its transaction is sent. The
 	// stream ends without an error once enough holders have it on disk.
 	StageSegment(grpc.BidiStreamingServer[StageSegmentRequest, StageSegmentResponse]) error
-	// Lists the entries of a day's segments. For admins and auditors, at a holder's node.
+	// Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
+	// holder's node.
 	ListSegments(context.Context, *ListSegmentsRequest) (*ListSegmentsResponse, error)
 	// Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node.
 	ReadSegment(*ReadSegmentRequest, grpc.ServerStreamingServer[ReadSegmentResponse]) error

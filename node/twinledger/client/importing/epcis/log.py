@@ -2,12 +2,14 @@
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from typing import Any, Final, NamedTuple
 
 from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.event_logs import is_genuine, logs, series_of
+from twinledger.client.importing.epcis.origins import Origins
 from twinledger.client.importing.lookups import existing_twins
 from twinledger.client.importing.standard import Client
 from twinledger.client.private_series.privacy import Privacy
@@ -24,14 +26,16 @@ from twinledger.exchange.epcis.event_log import (
     UNMEASURED_SUFFIX,
     events_in,
 )
-from twinledger.exchange.epcis.events import Event, digest_of
+from twinledger.exchange.epcis.events import STEPS, Event, digest_of
+from twinledger.exchange.epcis.facts import facts_of
 from twinledger.exchange.epcis.identifiers import has_key
 from twinledger.exchange.epcis.sensors import Sensed, twins_of
 from twinledger.exchange.records import ModelDocument, Position, Record, TwinEntry
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US
+from twinledger.twins.access import KEEPERS
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _UNREADABLE: Final = (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED)
@@ -58,14 +62,19 @@ class Log:
         samples: The times and values of each of their series.
         events: Its events and declarations, by `Event.identity`.
         private: The keys of those in private series. A declaration repeats its whole event.
+        authors: The identities that have logged each event, as far as that is known.
+        unfounded: By key, the declarations that are not the member's word, nor in `events`.
     """
 
-    def __init__(self, member: str) -> None:
-        self.member = member
+    def __init__(self, member: str, origins: Origins) -> None:
+        self.member, self._origins = member, origins
+        self.authors = defaultdict[tuple[str, bool], set[str]](set)
+        self.unfounded: dict[tuple[int, str], Event] = {}
         self.twins: dict[str, Twin] = {}
         self.samples: dict[tuple[str, str], list[tuple[int, Any]]] = {}
         self.events: dict[tuple[str, bool], Event] = {}
         self.private: set[tuple[int, str]] = set()
+        self._declared: set[tuple[int, str]] = set()
 
     async def read(self, client: Client, times_us: Sequence[int]) -> None:
         """Reads the series that this identity may read, around some sorted times; or PRUNED."""
@@ -74,15 +83,62 @@ class Log:
                 text = f"another member has written into {twin.id}, so its events do not count."
                 warn([Finding("FOREIGN_EVENTS", f"{text} Import your files again.", twin=twin.id)])
                 continue
-            self.twins[twin.id], private = twin, {each.name for each in twin.private_series}
+            self.twins[twin.id] = twin
             for series in series_of(twin):
-                own = self.samples[twin.id, series] = []
-                for span in _spans(times_us):
-                    own += await read_samples(client, twin.id, series, span) or ()
-                for event in filter(None, events_in(value for _, value in own)):
-                    self.events[event.identity] = event
-                    if series in private:
-                        self.private.add(event.key)
+                await self._read_series(client, twin, series, times_us)
+        for event in [each for each in self.events.values() if each.is_declaration]:
+            if await self.is_word(event):
+                self._declared.add(event.key)
+            else:
+                self.unfounded[event.key] = self.events.pop(event.identity)
+
+    async def consult(self, client: Client, times_us: Iterable[int]) -> bool:
+        """Reads without warnings, and returns whether the node still has the blocks."""
+        with suppress_codes(Code.PRUNED), redirected(lambda _: None):
+            await self.read(client, sorted(times_us))
+            return True
+        return False
+
+    async def _read_series(
+        self, client: Client, twin: Twin, series: str, times_us: Sequence[int]
+    ) -> None:
+        own = self.samples[twin.id, series] = []
+        authors = defaultdict[tuple[int, str], set[str]](set)
+        for span in _spans(times_us):
+            if samples := await read_samples(client, twin.id, series, span):
+                own += samples
+                for read in (self._origins.public, self._origins.private):
+                    async for time_us, value, origin in read(twin, series, span):
+                        authors[time_us, str(value)].add(origin.authors[0])
+        values = [value for _, value in own]
+        events = [*filter(None, events_in(values))]
+        self.events |= {each.identity: each for each in events}
+        if any(each.name == series for each in twin.private_series):
+            self.private.update(each.key for each in events)
+        by_author = defaultdict[str, list[Any]](list)
+        for time_us, value in own:
+            for author in authors[time_us, str(value)]:
+                by_author[author].append(value)
+        for author, its in by_author.items():
+            for event in events if its == values else filter(None, events_in(its)):
+                self.authors[event.identity].add(author)
+
+    def is_own(self, event: Event) -> bool:
+        """Returns whether the importing identity has logged an event."""
+        return self._origins.own in self.authors[event.identity]
+
+    async def is_word(self, event: Event) -> bool:
+        """Returns whether an event is the member's word. A device may write the log too."""
+        if self.is_own(event):
+            return True
+        identities = [await self._origins.identity(it) for it in self.authors[event.identity]]
+        return any(each.role in KEEPERS for each in identities)
+
+    def voids(self, event: Event) -> bool:
+        """Returns whether it declares an event wrong. No device undoes a packing or a hand-over."""
+        if event.key in self._declared or event.key not in self.unfounded:
+            return event.key in self._declared
+        return not (event.step in STEPS or any(facts_of(event, with_properties=False)))
 
     def was_erased(self, time_us: int) -> bool:
         """Returns whether private events of a time were erased."""

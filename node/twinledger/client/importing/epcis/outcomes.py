@@ -91,7 +91,8 @@ class Outcomes:
         """Finds the twins whose state the files leave open, and those where that is news.
 
         Only the writers of the latter are read at once, so a repeat and a later event need no read.
-        `unlogged` has the digests of the new events, whose facts another writer may have recorded.
+        `unlogged` has the digests of the events that the importer has not logged. Another writer
+        may have recorded their facts.
         """
         self._contested = self._withdrawn.keys() & things.keys()
         for twin_id in self._stated.keys() & things.keys():

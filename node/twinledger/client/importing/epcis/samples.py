@@ -1,7 +1,7 @@
 """Stages the samples of events: their text in the log, their facts and their readings."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.importing.comparison import Comparison, identity
@@ -12,6 +12,7 @@ from twinledger.client.reading.best_effort import some
 from twinledger.exchange.epcis.sensors import Reading
 from twinledger.exchange.records import Fate, Item, Loss, Note, Position, SampleRun, Tally
 from twinledger.inputs.fitting import Slot
+from twinledger.proofs.wording.phrases import plural
 
 Sample: TypeAlias = tuple[int, Any]
 Readings: TypeAlias = dict[tuple[str, str], dict[Reading, Entry]]
@@ -22,7 +23,9 @@ _COPIES_MAX: Final = 100_000
 _TOO_MANY: Final = f"readings of events whose objects would get over {_COPIES_MAX:,} together"
 
 
-def readings_of(entries: Iterable[Entry]) -> tuple[Readings, Counter[str]]:
+def readings_of(
+    entries: Iterable[Entry], on_repeat: Callable[[Position], None] = lambda _: None
+) -> tuple[Readings, Counter[str]]:
     """Returns the readings of some events, and the losses."""
     readings: Readings = {}
     losses = Counter[str]()
@@ -35,7 +38,9 @@ def readings_of(entries: Iterable[Entry]) -> tuple[Readings, Counter[str]]:
             losses[_TOO_MANY] += len(own)
         else:
             for twin_id, reading in ((it, each) for it in twin_ids for each in own):
-                readings.setdefault((twin_id, reading.series), {}).setdefault(reading, entry)
+                if reading in (known := readings.setdefault((twin_id, reading.series), {})):
+                    on_repeat(entry.position)
+                known.setdefault(reading, entry)
     return readings, +losses
 
 
@@ -48,25 +53,36 @@ class SampleStager:
 
     def __init__(self, staging: Staging) -> None:
         self._staging = staging
-        self._uncounted = 0
+        self._uncounted = self._text_count = 0
 
     def add(
         self,
         key: tuple[str, str],
         wanted: Sequence[tuple[Sample, Position]],
         recorded: Collection[Sample],
+        again: Collection[Sample] = (),
     ) -> None:
-        """Stages those samples of a series that are not among all recorded ones of their times."""
-        known = {(time_us, identity(value)) for time_us, value in recorded}
+        """Stages those samples of a series that are not among all recorded ones of their times.
+
+        Those in `again` are recorded once more, under the importer's name.
+        """
+        known = {(at, identity(value)) for at, value in recorded if (at, value) not in again}
         new = [it for it in wanted if (it[0][0], identity(it[0][1])) not in known]
         positions = {sample[0]: position for sample, position in new}
         beside = [(each, positions[each[0]]) for each in recorded if each[0] in positions]
-        self.count_present(len(wanted) - len(new) - len(beside))
+        self._uncounted += len(wanted) - len(new) - len(beside)
+        self._text_count += len(wanted)
         self._stage(key, [*beside, *new], is_from_ledger=True)
 
     def count_present(self, count: int) -> None:
-        """Counts samples that the ledger has, without comparing them again."""
+        """Counts samples that the log has, without comparing them again."""
         self._uncounted += count
+        self._text_count += count
+
+    def count_repeat(self, position: Position) -> None:
+        """Counts a reading that the files have stated already."""
+        self._staging.add(Tally(Item.READINGS, Fate.READ))
+        self._staging.add(Tally(Item.READINGS, Fate.MERGED, 1, "repeated readings", position))
 
     async def add_readings(
         self, things: Things, readings: Readings, leaving: Mapping[tuple[str, str], list[Sample]]
@@ -82,7 +98,7 @@ class SampleStager:
             samples = [((it.time_us, it.value), entry.position) for it, entry in own.items()]
             positions = {sample[0]: position for sample, position in samples}
             beside = [(it, positions[it[0]]) for it in leaving.get(key, ()) if it[0] in positions]
-            self.count_present(-len(beside))
+            self._uncounted -= len(beside)
             self._stage(key, beside, is_from_ledger=True)
             unit = next(iter(own)).unit
             if unit and not (thing.model or (things.new_model and not thing.twin)):
@@ -112,3 +128,6 @@ class SampleStager:
         """Makes the plan count the samples of the files, and only those."""
         comparison.present["samples"] += self._uncounted
         comparison.accounts.add(Item.READINGS, Fate.READ, self._uncounted)
+        if self._text_count:
+            samples = plural(self._text_count, "sample")
+            comparison.notes.append(f"the readings below include {samples} with events and facts")

@@ -9,6 +9,7 @@ from twinledger.client.importing.epcis.samples import Readings
 from twinledger.client.importing.epcis.things import Thing, Things
 from twinledger.client.importing.standard import Client
 from twinledger.client.private_series.privacy import Privacy
+from twinledger.exchange.epcis.facts import SERIES, facts_of
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
 from twinledger.twins.fleets import fleet_name
@@ -19,10 +20,14 @@ from twinledger.twins.private.defaults import decode_private_models, private_mod
 _NAME_READERS: Final = "Name the events' readers with --for"
 
 
-def erased_reading(things: Things, entry: Entry) -> str:
-    """Names a series from which one of an event's readings was erased; else it is empty."""
-    for twin_id in entry.sensed.twin_ids:
-        if name := erased_series(_private_series(things[twin_id]).values(), entry.sensed.readings):
+def erased_sample(things: Things, entry: Entry, *, with_properties: bool) -> str:
+    """Names a series from which a reading or a fact of an event was erased; else it is empty."""
+    readings = [each[:2] for each in entry.sensed.readings]
+    facts = facts_of(entry.event, with_properties=with_properties)
+    stated = [(it, readings) for it in entry.sensed.twin_ids]
+    stated += [(it, [(SERIES, fact.time_us)]) for it, fact in facts]
+    for twin_id, samples in stated:
+        if name := erased_series(_private_series(things[twin_id]).values(), samples):
             return f"{name} of {twin_name(twin_id)}"
     return ""
 

@@ -20,7 +20,7 @@ from twinledger.client.importing.standard import Client
 from twinledger.client.reading.custody import custodians, read_custody
 from twinledger.client.records.approvals import Approval
 from twinledger.client.records.custody import Custody
-from twinledger.exchange.epcis.events import Event
+from twinledger.exchange.epcis.events import STEPS, Event
 from twinledger.exchange.records import Position
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
@@ -35,7 +35,6 @@ from twinledger.v1.custody_pb2 import HandOver
 
 NOTE: Final = "EPCIS shipping event"
 """The note of the hand-overs that an import offers."""
-STEPS: Final = ("shipping", "receiving", "void_shipping")
 _DECLARED: Final = "An EPCIS error declaration"
 _VOIDED: Final = "An EPCIS event has voided the shipping"
 _CLOSED_MAX: Final = 2_000

@@ -16,20 +16,22 @@ from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.epcis.effects import Effects
 from twinledger.client.importing.epcis.log import Entry, Log
+from twinledger.client.importing.epcis.origins import Origins
 from twinledger.client.importing.epcis.packing import Packing
 from twinledger.client.importing.epcis.parties import Parties
 from twinledger.client.importing.epcis.samples import Readings, SampleStager, readings_of
-from twinledger.client.importing.epcis.secrecy import erased_reading, private_leak, public_leak
-from twinledger.client.importing.epcis.shipments import STEPS, Shipments, things_of
+from twinledger.client.importing.epcis.secrecy import erased_sample, private_leak, public_leak
+from twinledger.client.importing.epcis.shipments import Shipments, things_of
 from twinledger.client.importing.epcis.things import ELSEWHERE, FOREIGN, Things
 from twinledger.client.importing.epcis.vouching import Vouching
 from twinledger.client.importing.epcis.withdrawals import READING_REASON, Withdrawals
 from twinledger.client.importing.plan import OnConflict
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client, Standard
+from twinledger.client.reading.best_effort import some
 from twinledger.consortium.members import Consortium
 from twinledger.exchange.epcis.event_log import LOG_PREFIX, samples_of
-from twinledger.exchange.epcis.events import RELAYED_KEY, Event
+from twinledger.exchange.epcis.events import RELAYED_KEY, STEPS, Event
 from twinledger.exchange.epcis.facts import SERIES, facts_of, property_groups
 from twinledger.exchange.epcis.sensors import sensed, twins_of
 from twinledger.exchange.records import Fate, Item, Loss, Note, Position, Refusal, Tally, TwinEntry
@@ -42,12 +44,16 @@ from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 _ERASED: Final = Finding(
-    Code.SERIES_ERASED, "an event has a reading of a period that was erased", Weight.STOP
+    Code.SERIES_ERASED, "an event has a reading or a fact of a period that was erased", Weight.STOP
 )
 _TWO_READINGS: Final = "two reports give one time different values"
 _TELL_APART: Final = (
     "Declare one of the events wrong. If two sensors took the readings, put them into one event"
     " with a deviceID each, or record both with --on-conflict write. Nothing was recorded."
+)
+_UNFOUNDED: Final = (
+    "An error declaration in the log is ignored, since its writer may lack the right: {}."
+    " If it is true, import it yourself."
 )
 _OF_OTHERS: Final = "events that this ledger has as those of other members"
 _AGAINST_OWN: Final = "other members' error declarations of your events"
@@ -93,7 +99,8 @@ class _Events:
         self._files, self._choices = files, files.choices
         self._client, self._staging = client, staging
         self._member = member_of(client.writer.sender.signer().identity)
-        self._log = Log(self._member)
+        self._origins = Origins(client)
+        self._log = Log(self._member, self._origins)
         self._things = Things(client, self._member, files.model, files.timeout_seconds)
         self._samples = SampleStager(staging)
         self.withdrawals: Withdrawals = Withdrawals(files.timeout_seconds)
@@ -112,15 +119,15 @@ class _Events:
         self.shipments = Shipments(self._member, parties, state.protocol_in_force, seconds)
         entries = self._distinct()
         await self._log.read(client, [each.event.time_us for each in entries])
-        entries = await self._admitted(entries)
+        with_properties = self._choices.public or not self._choices.privacy.is_asked
+        entries = await self._admitted(entries, with_properties=with_properties)
         await self._stage_log(entries, state.consortium)
         self._sort_out(entries)
         if any(each.event.step in STEPS for each in entries):
             await self.shipments.read(client)
-        with_properties = self._choices.public or not self._choices.privacy.is_asked
-        vouching = Vouching(client, self._things, members)
+        vouching = Vouching(client, self._origins, self._things, members)
         self._effects = Effects(self._live, self._wrong, vouching, with_properties=with_properties)
-        self._readings, losses = readings_of(self._live)
+        self._readings, losses = readings_of(self._live, self._samples.count_repeat)
         unfit = (property_groups(each.event)[1] for each in self._live)
         losses["values that are too long, or too many, to become properties"] = sum(unfit)
         if not with_properties:
@@ -164,14 +171,18 @@ class _Events:
         self._staging.add(Refusal(position, cause, detail))
         self._staging.add(Tally(Item.ENTRIES, Fate.REFUSED))
 
-    async def _admitted(self, entries: Sequence[Entry]) -> list[Entry]:
-        """Leaves out the events with erased readings, and others' declarations of own events."""
-        await self._things.read({it for each in entries for it in each.sensed.twin_ids}, ())
+    async def _admitted(self, entries: Sequence[Entry], *, with_properties: bool) -> list[Entry]:
+        """Leaves out the events with erased samples, and others' declarations of own events."""
+        twin_ids = {it for each in entries for it in each.sensed.twin_ids}
+        facts = (
+            it for each in entries for it in facts_of(each.event, with_properties=with_properties)
+        )
+        await self._things.read(twin_ids.union(it for it, _ in facts), ())
         events = (*self._log.events.values(), *(each.event for each in entries))
         own, admitted = {each.key for each in events if not each.is_relayed}, []
         for entry in entries:
             position, event, _ = entry
-            if series := erased_reading(self._things, entry):
+            if series := erased_sample(self._things, entry, with_properties=with_properties):
                 self._refuse(position, _ERASED, series)
             elif event.is_relayed and event.is_declaration and event.key in own:
                 self._staging.add(Tally(Item.ENTRIES, Fate.LEFT_OUT, 1, _AGAINST_OWN, position))
@@ -202,7 +213,8 @@ class _Events:
                 for record in (Note(text), *records):
                     self._staging.add(record)
             wanted = [((it.time_us, part), at) for at, it, _ in own for part in samples_of(it)]
-            self._samples.add(key, wanted, log.samples.get(key, ()))
+            again = [(it.time_us, part) for it in log.unfounded.values() for part in samples_of(it)]
+            self._samples.add(key, wanted, log.samples.get(key, ()), again)
         if any(log.was_erased(each.event.time_us) for each in new):
             self._doubt = "private events of these times were erased, and may be among them"
             if privacy.is_asked:
@@ -220,12 +232,15 @@ class _Events:
         """Parts the events that count from those that these files declare wrong."""
         logged = self._log.events.values()
         declared = {it.event.key: it.position for it in entries if it.event.is_declaration}
-        void = declared.keys() | {each.key for each in logged if each.is_declaration}
+        void = declared.keys() | {it.event.key for it in entries if self._log.voids(it.event)}
         self._live = [each for each in entries if each.event.key not in void]
         self._wrong = [each for each in entries if each.event.key in declared]
         self._wrong += [
             Entry(declared[it.key], it, sensed(it)) for it in logged if it.key in declared
         ]
+        if ignored := [*filter(None, (self._log.unfounded.get(it.event.key) for it in self._live))]:
+            authors = some({it for each in ignored for it in self._log.authors[each.identity]})
+            warn([Finding("DOUBTFUL_FACT", _UNFOUNDED.format(authors or "an unknown writer"))])
         if count := sum(it.event.key in void and not it.event.is_declaration for it in entries):
             self._staging.add(Note(f"declared wrong, and without effect: {plural(count, 'event')}"))
 
@@ -241,7 +256,7 @@ class _Events:
         await things.read((), with_facts)
         ends = {end for source, _, target in effects.links(things) for end in (source, target)}
         await things.read(ends, ends)
-        unlogged = (it.event for it in self._live if it.event.identity not in self._log.events)
+        unlogged = (it.event for it in self._live if not self._log.is_own(it.event))
         await effects.outcomes.prepare(things, {each.digest for each in unlogged})
         arriving = (it.twin_ids for it in self._live if self.shipments.comes_from_another(it.event))
         elsewhere = self.shipments.met.union(*arriving)

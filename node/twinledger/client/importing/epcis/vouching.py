@@ -6,33 +6,27 @@ a writer its own right to properties and relationships, neither to make a change
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
-from contextlib import suppress
 from itertools import product
 from typing import Final
 
-import grpc
-
-from twinledger.client.connection.warning import redirected
 from twinledger.client.importing.epcis.log import Log
+from twinledger.client.importing.epcis.origins import Origins, Recorded
 from twinledger.client.importing.epcis.things import Thing, Things, needed_for
 from twinledger.client.importing.standard import Client
 from twinledger.client.plans.consequences.rule_rights import access_of
-from twinledger.client.reading import twin_requests
 from twinledger.client.reading.custody import ENTRIES_MAX, read_custody
-from twinledger.client.reading.holders import Holders
-from twinledger.client.reading.identities import identity_record
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.records.custody import Custody
-from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.exchange.epcis.facts import SERIES, Fact, facts_of, is_fact, paths_of
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import IdentityName, MemberName, member_of
 from twinledger.ledger.roles import Role
 from twinledger.twins.access import Access
 from twinledger.twins.records import Origin
-from twinledger.v1.twin_service_pb2 import GetTwinRequest
 
 _CHANGES_OF_POLICY: Final = ("put_access_rule", "delete_access_rule", "transfer_twin")
 
@@ -41,7 +35,7 @@ class Writers:
     """The origins of one twin's facts, and the rights of their writers.
 
     Attributes:
-        origins: Those of its public facts. A private or pruned fact, or a correction's, has none.
+        origins: Those of its facts. A pruned fact, or a correction's, has none.
         doubted: The facts of which nothing shows that their writer had the right.
         lacking: Those of them whose writer is known to lack it.
     """
@@ -51,7 +45,7 @@ class Writers:
         self.doubted: set[Fact] = {*facts}
         self.lacking: set[Fact] = set()
         self._policy_height = 0
-        self._devices: set[str] = set()
+        self._changed_us: dict[tuple[str, str], int] = {}
         self._access: Access | None = None
         self._custody: Custody | None = None
 
@@ -59,19 +53,26 @@ class Writers:
         """Names the identity that recorded a fact."""
         return self.origins[fact].authors[0] if fact in self.origins else "an unknown writer"
 
-    async def read(self, client: Client, twin_id: str) -> None:
+    async def read(self, client: Client, origins: Origins, twin: Twin) -> None:
         """Ends the doubts that the twin's history and rights can end."""
-        with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED):
-            await self._follow(_history(client, twin_id))
-        own = client.writer.sender.signer().identity
-        self.doubted -= {it for it, origin in self.origins.items() if origin.authors[0] == own}
+        twin_id, recorded = twin.id, {*self.doubted}
+        times_us = [each.time_us for each in recorded]
+        span = range(min(times_us), max(times_us) + 1)
+        private = [each async for each in origins.private(twin, SERIES, span)]
+        private.sort(key=lambda each: _position(each.origin), reverse=True)
+        try:
+            await self._follow(origins.history(twin_id), private)
+        except LedgerError as error:
+            if error.code not in (Code.PRUNED, Code.ACCESS_DENIED):
+                raise
+            self._policy_height = INT_MAX
+        self._note(reversed(private))
+        self.doubted &= recorded
+        self.doubted -= {it for it in self.origins if self.name(it) == origins.own}
         if not self.doubted:
             return
-        public = self.doubted & self.origins.keys()
-        identities = {
-            it: await identity_record(client.reads, it) for it in {*map(self.name, public)}
-        }
-        self._devices = {name for name, it in identities.items() if it.role is Role.DEVICE}
+        known = self.doubted & self.origins.keys()
+        identities = {it: await origins.identity(it) for it in {*map(self.name, known)}}
         with suppress_codes(Code.ACCESS_DENIED):
             if not (policy := await client.reads.policy(twin_id, None)).partial:
                 self._access = access_of(policy, client.session.time.now_us)
@@ -79,8 +80,8 @@ class Writers:
             return
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.PROTOCOL_TOO_OLD):
             self._custody = await read_custody(client.reads, twin_id, ENTRIES_MAX)
-        denied = {it for it in public if not self._may(identities[self.name(it)], it)}
-        self.doubted -= public - denied
+        denied = {it for it in known if not self._may(identities[self.name(it)], it)}
+        self.doubted -= known - denied
         # Today's rights do not show that a writer lacked the right under earlier ones.
         self.lacking = {it for it in denied if self.origins[it].height >= self._policy_height}
 
@@ -88,10 +89,9 @@ class Writers:
         """Returns whether a fact counts if a member's log has its event.
 
         The `certain` members are the importer's and the owner.
-        A writer that is not trusted with the fact may have written its own member's log too.
+        A writer without the right may have written its own member's log too.
         """
-        is_suspect = fact in self.lacking or self.name(fact) in self._devices
-        if is_suspect and member == _member(self.origins[fact]):
+        if fact in self.lacking and member == _member(self.origins[fact]):
             return False
         operator = IdentityRecord(IdentityName(f"{member}/any"), b"", Role.OPERATOR)
         return member in certain or self._may(operator, fact)
@@ -113,16 +113,17 @@ class Writers:
             for access in accesses
         )
 
-    async def _follow(self, updates: AsyncIterator[TwinUpdate]) -> None:
-        """Notes the origins, and trusts the facts whose writer has shown its right or was a seller.
+    async def _follow(self, updates: AsyncIterator[TwinUpdate], private: list[Recorded]) -> None:
+        """Notes the origins, and trusts the facts of a seller.
 
-        An import makes a change and then records its fact. That shows a right that has ended.
+        The `private` facts, latest first, are in no update. Each leaves the list at its position.
         """
-        changed_us: dict[tuple[str, str], int] = {}
         owner = ""
         async for update in updates:
+            while private and _position(private[-1].origin) < _position(update.origin):
+                self._note([private.pop()])
             if update.kind in (None, "hand_over", *_CHANGES_OF_POLICY):
-                changed_us.clear()
+                self._changed_us.clear()
             if update.kind in _CHANGES_OF_POLICY:
                 self._policy_height = update.origin.height
             if update.kind == "transfer_twin":
@@ -133,20 +134,33 @@ class Writers:
                 continue
             origin, author = update.origin, update.origin.authors[0]
             owner = _member(origin) if update.kind == "create_twin" else owner
-            changed_us |= {(author, it): origin.block_time_us for it in _changed_paths(update)}
-            samples = update.samples.get(SERIES, ())
-            for fact in (Fact.of(us, value) for us, value in samples if is_fact(value)):
-                self.origins.setdefault(fact, origin)
-                times_us = (changed_us.get((author, it), 0) for it in paths_of(fact))
-                if all(origin.block_time_us - each < HOUR_US for each in times_us):
-                    self.doubted.discard(fact)
+            for path in _changed_paths(update):
+                self._changed_us[author, path] = origin.block_time_us
+            self._note(Recorded(*each, origin) for each in update.samples.get(SERIES, ()))
+            changed = ((it.time_us, it.old) for it in update.corrected.get(SERIES, ()))
+            for fact in (Fact.of(us, value) for us, value in changed if is_fact(value)):
+                self.origins.pop(fact, None)  # whoever states it again is a new writer
+                self.doubted.add(fact)
+
+    def _note(self, samples: Iterable[Recorded]) -> None:
+        """Notes the origins of some facts, and trusts those whose writer has shown its right.
+
+        An import makes a change and then records its fact. That shows a right that has ended.
+        """
+        for time_us, value, origin in (each for each in samples if is_fact(each.value)):
+            self.origins.setdefault(fact := Fact.of(time_us, value), origin)
+            times_us = (self._changed_us.get((origin.authors[0], it), 0) for it in paths_of(fact))
+            if all(origin.block_time_us - each < HOUR_US for each in times_us):
+                self.doubted.discard(fact)
 
 
 class Vouching:
     """The writers of the twins of one comparison, each read when first needed."""
 
-    def __init__(self, client: Client, things: Things, members: Sequence[str]) -> None:
-        self._client, self._things, self._members = client, things, members
+    def __init__(
+        self, client: Client, origins: Origins, things: Things, members: Sequence[str]
+    ) -> None:
+        self._client, self._origins, self._things, self._members = client, origins, things, members
         self._writers: dict[str, Writers] = {}
 
     def __getitem__(self, twin_id: str) -> Writers:
@@ -156,8 +170,9 @@ class Vouching:
         """Examines several twins together, which reads each log only once."""
         new = {it.id: Writers(it.recorded) for it in things if it.id not in self._writers}
         self._writers |= new
-        with_facts = [twin_id for twin_id, writers in new.items() if writers.doubted]
-        await for_each(with_facts, lambda it: new[it].read(self._client, it))
+        every = (self._things[twin_id].twin for twin_id, it in new.items() if it.doubted)
+        twins = {each.id: each for each in every if each}
+        await for_each(twins, lambda it: new[it].read(self._client, self._origins, twins[it]))
         wanted = defaultdict[str, set[tuple[str, Fact]]](set)
         for twin_id, writers in new.items():
             twin = self._things[twin_id].twin
@@ -171,35 +186,15 @@ class Vouching:
                 new[twin_id].lacking.discard(fact)
 
     async def _logged(self, member: str, times_us: list[int]) -> set[tuple[str, Fact]]:
-        """Returns the facts of a member's valid events of some times, as far as they are read."""
-        log = Log(member)
-        with suppress_codes(Code.PRUNED), redirected(lambda _: None):
-            await log.read(self._client, sorted(times_us))
-        void = {each.key for each in log.events.values() if each.is_declaration}
-        valid = (each for each in log.events.values() if each.key not in void)
+        """Returns the facts of those valid events of some times that are a member's word."""
+        log = Log(member, self._origins)
+        events = log.events.values() if await log.consult(self._client, times_us) else ()
+        valid = [it for it in events if not log.voids(it) and await log.is_word(it)]
         return {it for each in valid for it in facts_of(each, with_properties=True)}
 
 
-async def _history(client: Client, twin_id: str) -> AsyncIterator[TwinUpdate]:
-    """Yields a twin's updates by the word of the own member's node, or else proven.
-
-    A proof omits each update whose transaction touches a hidden twin, such as another member's log.
-    """
-    request, holders = twin_requests.history(twin_id, 0), Holders(client.session, client.reads)
-    waiting = GetTwinRequest(twin_id=twin_id, min_height=client.session.seen.height)
-    seconds = client.session.seconds(None)
-    for node in await holders.nodes((), None):
-        with suppress(grpc.RpcError):  # the proven read reports any lasting cause
-            await node.twins.GetTwin(waiting, timeout=seconds)
-            while True:
-                page = await node.twins.GetHistory(request, timeout=seconds)
-                for each in page.updates:
-                    yield TwinUpdate.from_message(each)
-                if not page.updates or page.updates[-1].version >= page.current_version:
-                    return
-                request.after_version = page.updates[-1].version
-    async for update in client.reads.history(request):
-        yield update
+def _position(origin: Origin) -> tuple[int, int]:
+    return origin.height, origin.index
 
 
 def _member(origin: Origin) -> str:

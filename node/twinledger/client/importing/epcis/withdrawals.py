@@ -16,7 +16,8 @@ from twinledger.client.event_logs import (
 )
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.epcis.log import read_samples
+from twinledger.client.importing.epcis.log import Log, read_samples
+from twinledger.client.importing.epcis.origins import Origins
 from twinledger.client.importing.epcis.samples import Readings, Sample
 from twinledger.client.importing.epcis.things import FOREIGN, Thing, Things
 from twinledger.client.importing.findings import cause_of
@@ -170,14 +171,22 @@ async def _upheld(
                 members[each].add(twin_id)
     reader, upheld = LogReader(client.session, client.reads), dict[tuple[str, Reading], str]()
     for each, twin_ids in members.items():
-        stated, declared = [], {*void}
+        stated, declared = [], set[tuple[int, str]]()
         async for event in _logged(client, reader, each):
             if event.is_declaration:
                 declared.add(event.key)
+                continue
             subjects, readings, _ = sensed(event)
             for it in twin_ids.intersection(subjects):
-                stated += [(event.key, it, one) for one in wanted[it].intersection(readings)]
-        upheld |= {(it, reading): each for key, it, reading in stated if key not in declared}
+                stated += [(event, it, one) for one in wanted[it].intersection(readings)]
+        log = Log(each, Origins(client))  # it tells which of the declarations count
+        if doubtful := declared.intersection(it.key for it, _, _ in stated).difference(void):
+            await log.consult(client, (time_us for time_us, _ in doubtful))
+        upheld |= {
+            (it, reading): each
+            for event, it, reading in stated
+            if not (event.key in void or log.voids(event))
+        }
     if reader.lacking["hidden"] or reader.lacking["pruned"]:
         text = "some logged events are hidden from you, or pruned. If one states a reading that"
         warn([Finding("UNREAD_EVENTS", f"{text} is withdrawn now, import that event again.")])

@@ -184,7 +184,7 @@ class _Reading:
         self.sources = set[RemoteNode]()
 
     async def run(self) -> defaultdict[str, Samples]:
-        for versions in _merged(self._hours.values()):
+        for versions in merged_versions(self._hours.values()):
             async for update in self._updates(versions):
                 for batch in update.operation.record.batches:
                     if batch.times_us:
@@ -261,7 +261,7 @@ class _Reading:
         return LedgerError(Code.PRUNED, detail)
 
 
-def _merged(hours: Iterable[Totals]) -> list[range]:
+def merged_versions(hours: Iterable[Totals]) -> list[range]:
     """Returns the versions that may have added to the hours, as ascending, disjoint ranges."""
     merged: list[range] = []
     for first, last in sorted((each.first_version, each.last_version) for each in hours):

@@ -76,9 +76,8 @@ def may_concern(
     visibility: Visibility[StateView], watcher: Watcher, segment: CommitSegment
 ) -> bool:
     """Returns whether a segment could hold samples for a watch. Any node can tell."""
-    state, it = visibility.state, find_collection(visibility.state, segment.collection)
-    widest = it and bindings.SeriesBinding(it.owner, it.readers, it.keep_days, 0, 0, 0)
-    if not (widest and widest.is_read_by(visibility.reader)):
+    state = visibility.state
+    if not bindings.reads_collection(visibility.reader, find_collection(state, segment.collection)):
         return False
     if watcher.prefix or not watcher.twin_ids:
         return True

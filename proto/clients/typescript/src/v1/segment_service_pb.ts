@@ -790,7 +790,8 @@ export const SegmentService: GenService<{
     output: typeof StageSegmentResponseSchema;
   },
   /**
-   * Lists the entries of a day's segments. For admins and auditors, at a holder's node.
+   * Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
+   * holder's node.
    *
    * @generated from rpc twinledger.v1.SegmentService.ListSegments
    */
