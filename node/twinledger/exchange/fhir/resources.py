@@ -5,7 +5,7 @@ A fault raises ValueError, whose arguments are the cause and perhaps the detail 
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
@@ -186,14 +186,18 @@ def _names(subject: Subject | None) -> list[str]:
 
 def _further_mentions(content: dict[str, Any], own_name: str) -> Iterator[str]:
     """Yields the names in extensions, in the authors of notes and in contained resources."""
-    references = [it.get(key) for it in _nested(content) for key in _FURTHER_REFERENCES]
-    references += _nested(content.get("contained"))
+    references = [it.get(key) for it in nested(content) for key in _FURTHER_REFERENCES]
+    return names_in([*references, *nested(content.get("contained"))], content, own_name)
+
+
+def names_in(references: Iterable[Any], content: dict[str, Any], own_name: str) -> Iterator[str]:
+    """Yields the names in those parts of a resource that are references."""
     for reference in (each for each in references if isinstance(each, dict)):
         with suppress(ValueError):  # a malformed one names nobody, and is not used
             yield from _names(_subject(content, reference, "", own_name))
 
 
-def _nested(value: Any) -> Iterator[dict[str, Any]]:
+def nested(value: Any) -> Iterator[dict[str, Any]]:
     """Yields the objects in a value, at any depth."""
     waiting = [value]
     while waiting:

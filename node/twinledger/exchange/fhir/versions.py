@@ -1,14 +1,24 @@
 """Decides how a resource relates to the stored one of the same name. It is pure."""
 
-import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from enum import Enum
-from typing import Any
+from itertools import zip_longest
+from typing import Any, Final
 
 from twinledger.exchange.fhir.elements import microseconds
-from twinledger.exchange.fhir.json_text import json_text
-from twinledger.exchange.fhir.resources import OBSERVATION, Resource, identifiers_of, names_of
+from twinledger.exchange.fhir.json_text import json_text, parsed
+from twinledger.exchange.fhir.resources import (
+    OBSERVATION,
+    PATIENT,
+    Resource,
+    identifiers_of,
+    names_in,
+    names_of,
+    nested,
+)
 from twinledger.exchange.fhir.results import AMENDED, STATUSES
+
+_MENTIONING: Final = ("focus", "performer", "note", "extension", "contained")
 
 
 class Relation(Enum):
@@ -56,15 +66,31 @@ def relation(
     return doubt or (Relation.UNORDERED, Relation.NEWER, Relation.OLDER)[order]
 
 
-def differ_only_in_mentions(first: Resource, second: Resource) -> bool:
-    """Returns whether two versions agree, but for the elements that may name other people."""
-    blank = dict.fromkeys(("focus", "performer", "note", "contained", "text"))
-    one, other = (json.loads(it.json, object_hook=_without_extension) for it in (first, second))
-    return _essence(one | blank) == _essence(other | blank)
+def differ_only_in_mentions(sent: Resource, edited: Resource) -> bool:
+    """Returns whether two versions agree, but for the narrative and the edited-out references."""
+    content, taken_out = sent.content, {*sent.mentions} - {*edited.mentions}
+
+    def may_differ(value: Any) -> bool:
+        parts = [*nested(value)]
+        return not taken_out.isdisjoint(names_in(parts, content, sent.name)) or any(
+            it.get("resourceType") == PATIENT or str(it.get("reference")).startswith("#")
+            for it in parts
+        )
+
+    one, other = (parsed(_essence(it | {"text": None})) for it in (content, edited.content))
+    return _agree("", one, other, may_differ)
 
 
-def _without_extension(element: dict[str, Any]) -> dict[str, Any]:
-    return {key: value for key, value in element.items() if key != "extension"}
+def _agree(key: str, sent: Any, edited: Any, may_differ: Callable[[Any], bool]) -> bool:
+    """Compares two values of an element. Only a whole note, extension or the like may differ."""
+    if not may_differ(sent):
+        return json_text(sent) == json_text(edited)
+    edited = edited if isinstance(edited, type(sent)) else type(sent)()
+    if isinstance(sent, dict):
+        return all(_agree(it, sent.get(it), edited.get(it), may_differ) for it in sent | edited)
+    if key in _MENTIONING:
+        return len(edited) <= len(sent) and all(may_differ(it) or it in edited for it in sent)
+    return all(_agree(key, one, other, may_differ) for one, other in zip_longest(sent, edited))
 
 
 def _essence(content: dict[str, Any]) -> str:

@@ -2,9 +2,18 @@
 
 import pytest
 
-from tests.support.exchange.fhir import EIGHT, NINE, code, identifier, observation, patient
+from tests.support.exchange.fhir import (
+    EIGHT,
+    NINE,
+    code,
+    identifier,
+    observation,
+    patient,
+    quantity,
+)
+from twinledger.exchange.fhir.json_text import WrittenNumber
 from twinledger.exchange.fhir.resources import Resource
-from twinledger.exchange.fhir.versions import Relation, relation
+from twinledger.exchange.fhir.versions import Relation, differ_only_in_mentions, relation
 
 
 def compared(new, *known, has_moved=False):
@@ -67,3 +76,51 @@ def test_the_same_id_at_another_server_is_another_resource():
     first, second = (Resource.of(patient(), f"https://{it}.example/Patient/p1") for it in "ab")
     assert relation(second, [first]) is Relation.ANOTHER
     assert relation(Resource.of(patient()), [first]) is Relation.SAME
+
+
+P1, DOCTOR = {"reference": "Patient/p1"}, {"reference": "Practitioner/7"}
+BY_P1 = {"url": "urn:example:taken-by", "valueReference": P1}
+SLIPPED = {"url": "urn:example:reliability", "valueCode": "slipped"}
+NOTE = {"text": "It itches"}
+MOTHER = {"resourceType": "RelatedPerson", "id": "m", "patient": P1}
+
+
+def measured(*extensions):
+    value = quantity(61, extension=[*extensions]) if extensions else quantity(61)
+    return {"component": [{"code": code(), "valueQuantity": value}]}
+
+
+@pytest.mark.parametrize(
+    ("sent", "edited"),
+    [
+        ({"performer": [P1, DOCTOR], "text": {"div": "By Ada"}}, {"performer": [DOCTOR]}),
+        ({"focus": [P1]}, {"focus": [{"display": "erased"}]}),
+        ({"note": [NOTE | {"authorReference": P1}]}, {"note": [NOTE]}),
+        ({"_status": {"extension": [BY_P1]}}, {}),
+        ({"contained": [MOTHER], "performer": [{"reference": "#m"}]}, {}),
+        ({"contained": [patient("m")], "focus": [{"reference": "#m"}]}, {}),
+        (measured(BY_P1, SLIPPED), measured(SLIPPED)),
+    ],
+)
+def test_a_version_from_which_a_patient_was_taken_out_is_recognized(sent, edited):
+    versions = (Resource.of(observation(of="Patient/p2") | each) for each in (sent, edited))
+    assert differ_only_in_mentions(*versions)
+
+
+@pytest.mark.parametrize(
+    ("sent", "edited"),
+    [
+        (measured(SLIPPED), measured()),
+        (measured(BY_P1, SLIPPED), measured()),
+        (measured(), measured(SLIPPED)),
+        ({"extension": [SLIPPED]}, {}),
+        ({"note": [NOTE]}, {}),
+        ({"performer": [DOCTOR]}, {}),
+        ({"contained": [{"resourceType": "Specimen", "id": "s"}]}, {}),
+        ({"valueQuantity": quantity(WrittenNumber("1.50"))}, {"valueQuantity": quantity(1.5)}),
+    ],
+)
+def test_no_amendment_passes_for_the_version_from_which_a_patient_was_taken_out(sent, edited):
+    stored = observation(of="Patient/p2")
+    versions = stored | {"focus": [P1]} | sent, stored | edited
+    assert not differ_only_in_mentions(*map(Resource.of, versions))
