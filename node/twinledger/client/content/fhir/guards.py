@@ -8,7 +8,8 @@ from twinledger.client.connection.warning import warn
 from twinledger.client.content.fhir.dossiers import DETAILS, FOLDERS, PREFIX, RESULTS
 from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.content.fhir.register import Register
-from twinledger.client.content.fhir.remains import Search, erasure_step
+from twinledger.client.content.fhir.remains import Search
+from twinledger.client.content.fhir.wording import erasure_step
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.selecting import records_named
 from twinledger.client.content.series import TOP, series_named

@@ -7,10 +7,10 @@ resources. Of any other it only warns.
 
 from collections import defaultdict
 from collections.abc import Collection, Sequence
-from typing import Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.connection.warning import redirected, warn
+from twinledger.client.content.fhir import wording
 from twinledger.client.content.fhir.dossiers import (
     DETAILS,
     FOLDERS,
@@ -34,53 +34,8 @@ from twinledger.client.records.twins import Twin
 from twinledger.client.series_reads import SeriesReader
 from twinledger.exchange.fhir.resources import OBSERVATION, PATIENT, identifiers_of
 from twinledger.inputs.findings import findings
-from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.twins.series.corrections import Correction
-
-_LISTED_MAX: Final = 8
-
-
-class _Kind(NamedTuple):
-    """A kind of remainder: a sentence about some twins, and one about a command."""
-
-    fact: str
-    remedy: str
-
-
-_LINKED: Final = _Kind(
-    "a link, as after a merge, says that {} is of the same person", "Erase it too: {}."
-)
-_OBSERVED: Final = _Kind(
-    "Observations of {} name this patient",
-    "If they have an id or identifier, import a newer version of each without this patient"
-    " (docs/fhir.md#share-and-erase). Or erase all results of that twin: {}.",
-)
-_NAMED: Final = _Kind(
-    "an extension, a note or an earlier version of {} names this patient",
-    "It goes only with all details of that twin, which then takes no more imports: {}.",
-)
-_USING: Final = _Kind(
-    "the Device {} names this patient, and would stay",
-    "First erase it with {}. If it has had other patients, you can instead import a newer version"
-    " of it without this patient.",
-)
-_USED: Final = _Kind(
-    "a version of {} may name this patient, and stays",
-    "Whoever may erase it can destroy all its versions: {}.",
-)
-_MOVING: Final = _Kind(
-    "an import has not finished moving results here from {}, which still has them",
-    "To destroy them there, repeat that import first. Or erase all results of that twin: {}.",
-)
-MOVED: Final = _Kind(
-    "the corrections of {} keep the number of a result that has changed its patient",
-    "It goes only with that series: {}. That twin's own results can then be brought back"
-    " (docs/fhir.md#a-moved-number).",
-)
-_CORRECTED: Final = MOVED._replace(
-    fact="the corrections of {} keep a number that may be this patient's"
-)
 
 
 class Search:
@@ -96,9 +51,9 @@ class Search:
     ) -> None:
         self._writer, self._reads, self._opener, self._seconds = writer, reads, opener, seconds
         self._register = register
-        self._remains = defaultdict[_Kind, set[tuple[str, str]]](set)
+        self._remains = defaultdict[wording.Kind, set[tuple[str, str]]](set)
         """By kind, each twin with the name to erase there."""
-        self._obstacles = defaultdict[_Kind, set[tuple[str, str]]](set)
+        self._obstacles = defaultdict[wording.Kind, set[tuple[str, str]]](set)
         """Likewise for those that must go first."""
         self._unread: list[str] = []
         self._may_be_awaited = False
@@ -155,16 +110,16 @@ class Search:
     async def _check_former(self, twin: Twin, own: Dossier, names: Collection[str]) -> None:
         dossier = await self._dossier(twin, [RESULTS])
         if any(map(dossier.stored_of, names)):
-            await self._note(_MOVING, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
+            await self._note(wording.MOVING, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
             return
         measures = measures_of(it for each in names for it in own.stored_of(each))
         tests = {self._register.series_of(twin.id, each) for each in measures}
         for each, is_by_import in (await self._keeping(twin, dossier)).items():
             if is_by_import or each in tests:
                 erasure = operations.erase_series(twin.id, [each])
-                await self._note(MOVED, twin, TOP + each, [erasure])
+                await self._note(wording.MOVED, twin, TOP + each, [erasure])
             else:  # it may be a sample that somebody recorded by hand
-                self._remains[_CORRECTED].add((twin.id, TOP + each))
+                self._remains[wording.CORRECTED].add((twin.id, TOP + each))
 
     async def _keeping(self, twin: Twin, dossier: Dossier) -> dict[str, bool]:
         """Returns the series whose corrections have a number that no stored version has.
@@ -203,13 +158,13 @@ class Search:
             with suppress_codes(Code.TWIN_NOT_FOUND):
                 twin = await self._twin(twin_id)
                 if twin_id in linked and not all(each.erased for each in twin.contents):
-                    self._remains[_LINKED].add((twin_id, "--all"))
+                    self._remains[wording.LINKED].add((twin_id, "--all"))
                     continue
                 dossier = await self._dossier(twin, folders)
                 await self._check_observations(twin, dossier, own.twin_id, names)
                 await self._check_details(twin, dossier, own.twin_id, names)
                 for each in await self._keeping(twin, dossier) if twin_id in others else ():
-                    self._remains[_CORRECTED].add((twin_id, TOP + each))
+                    self._remains[wording.CORRECTED].add((twin_id, TOP + each))
 
     async def _unindexed(self, twin_id: str) -> set[str]:
         """Returns all twins of the same source, if the index may lack some of their references."""
@@ -228,9 +183,11 @@ class Search:
             is_editable = any("#" not in it.name or identifiers_of(it.content) for it in sure)
             must_wait = sure and not self._may_be_awaited
             if must_wait and await self._spares_others(twin, dossier, patient_id, is_editable):
-                await self._note(_OBSERVED, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
+                await self._note(
+                    wording.OBSERVED, twin, RESULTS, _erasures(twin, f"file/{RESULTS}")
+                )
             else:
-                self._remains[_OBSERVED].add((twin.id, RESULTS))
+                self._remains[wording.OBSERVED].add((twin.id, RESULTS))
 
     async def _check_details(
         self, twin: Twin, dossier: Dossier, patient_id: str, names: set[str]
@@ -240,7 +197,7 @@ class Search:
                 continue
             is_present = not names.isdisjoint(each.links) and each in dossier.present()
             if is_present and each.kind == PATIENT:
-                self._remains[_LINKED].add((twin.id, "--all"))
+                self._remains[wording.LINKED].add((twin.id, "--all"))
                 continue
             if is_present:
                 is_sure = await self._has_patient(twin, patient_id)
@@ -248,11 +205,11 @@ class Search:
                 is_sure = patient_id in self._register.patients_of(each)
             must_wait = is_sure and await self._spares_others(twin, dossier, patient_id, is_present)
             if must_wait and await self._may(_erasures(twin, DETAILS)):
-                self._obstacles[_USING if is_present else _NAMED].add((twin.id, DETAILS))
+                kind = wording.USING if is_present else wording.NAMED
+                self._obstacles[kind].add((twin.id, DETAILS))
             else:
-                self._remains[_NAMED if is_sure and not is_present else _USED].add(
-                    (twin.id, DETAILS)
-                )
+                kind = wording.NAMED if is_sure and not is_present else wording.USED
+                self._remains[kind].add((twin.id, DETAILS))
 
     async def _spares_others(
         self, twin: Twin, dossier: Dossier, patient_id: str, is_editable: bool
@@ -283,7 +240,9 @@ class Search:
                 return False
         return True
 
-    async def _note(self, kind: _Kind, twin: Twin, name: str, erasures: list[Operation]) -> None:
+    async def _note(
+        self, kind: wording.Kind, twin: Twin, name: str, erasures: list[Operation]
+    ) -> None:
         """Notes a remainder. It must go first if there are erasures, and they are allowed."""
         is_obstacle = erasures and await self._may(erasures)
         (self._obstacles if is_obstacle else self._remains)[kind].add((twin.id, name))
@@ -298,26 +257,12 @@ class Search:
     def conclude(self, twin_id: str) -> None:
         """Raises for something that must go first, and warns of all else."""
         for kind, names in self._obstacles.items():
-            detail, step = sentences(kind, names)
+            detail, step = wording.sentences(kind, names)
             raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
-        texts = [". ".join(sentences(*each)) for each in self._remains.items()]
+        texts = [". ".join(wording.sentences(*each)) for each in self._remains.items()]
         if self._unread:
-            texts.append(
-                f"other twins may have data of this one, since this could not be read: "
-                f"{_listed({*self._unread})}. Have a reader search an export for its FHIR id."
-            )
+            texts.append(wording.unread_sentence({*self._unread}))
         warn(findings("STILL_STORED", texts, twin=twin_id))
-
-
-def sentences(kind: _Kind, names: Collection[tuple[str, str]]) -> tuple[str, str]:
-    """Returns what some twins keep, and how to erase the name that comes with each."""
-    steps = _listed([erasure_step(*each) for each in names])
-    return kind.fact.format(_listed({twin_id for twin_id, _ in names})), kind.remedy.format(steps)
-
-
-def erasure_step(twin_id: str, name: str) -> str:
-    """Returns the command that erases a name."""
-    return Step.ERASE_CONTENT.inline(twin=twin_id, content_name=name)
 
 
 def _erasures(twin: Twin, name: str) -> list[Operation]:
@@ -355,8 +300,3 @@ def _twins_named(register: Register, names: set[str]) -> set[str]:
     """Returns the twins that some names lead to. They need not exist."""
     twin_ids = {register.twin_of(each) for each in names if each.startswith(PATIENT)}
     return twin_ids | {it for each in names for it in register.twins_with(each)}
-
-
-def _listed(texts: Collection[str]) -> str:
-    more = len(texts) - _LISTED_MAX
-    return ", ".join(sorted(texts)[:_LISTED_MAX]) + (f" and {more:,} more" if more > 0 else "")

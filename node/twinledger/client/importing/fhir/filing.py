@@ -15,7 +15,7 @@ from twinledger.client.content.fhir.dossiers import (
 )
 from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.content.fhir.register import MENTION, Register
-from twinledger.client.content.fhir.remains import MOVED, sentences
+from twinledger.client.content.fhir.wording import MOVED, sentences
 from twinledger.client.content.series import TOP
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.plan import OnConflict
