@@ -40,7 +40,9 @@ _DEFINITION: Final = re.compile(
     r"|.*/Brick#(EntityProperty|Relationship)$"
 )
 """The classes of things that belong to an ontology, such as owl:Class or qudt:Unit."""
-_DEFINING: Final = re.compile(r"http://www\.w3\.org/(.*/rdf-schema#(sub|domain|range)|ns/shacl#)")
+_DEFINING: Final = re.compile(r"http://www\.w3\.org/(2000/01/rdf-schema#sub|ns/shacl#)")
+_OF_PROPERTY: Final = re.compile(r"http://www\.w3\.org/2000/01/rdf-schema#(domain|range)")
+"""It defines only a subject without a class, since a model may give a sensor a range."""
 _RESERVED: Final = frozenset({"class", "iri", "design", "removed"})
 _NESTING_MAX: Final = 3
 
@@ -96,6 +98,8 @@ class _Graph:
         """Returns all that the file describes or relates, except for an ontology in it."""
         named, definitions, is_brick = set[Any](), set[Any](), False
         for subject, statements in self._about.items():
+            if _TYPE not in dict(statements) and any(map(_OF_PROPERTY.match, dict(statements))):
+                definitions.add(subject)
             for predicate, value in statements:
                 named.add(subject)
                 is_class = predicate == _TYPE and type(value) is str

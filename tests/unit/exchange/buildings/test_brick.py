@@ -106,7 +106,7 @@ def test_an_embedded_ontology_and_loose_blank_nodes_are_counted_and_are_no_twins
         own:Big_AHU rdfs:subClassOf brick:AHU . own:near a owl:ObjectProperty . [] a brick:Fan .
         own:tilt a brick:EntityProperty . own:cools a brick:Relationship .
         own:next rdfs:domain brick:AHU . own:last rdfs:range brick:AHU .
-        :A a own:Big_AHU ; own:next _:loop . _:loop own:next _:loop ."""
+        :A a own:Big_AHU ; rdfs:range 50 ; own:next _:loop . _:loop own:next _:loop ."""
     model = read_model(tmp_path, PREFIXES + text)
     assert [each.model for each in twins_of(model)] == ["terms_Big_AHU"]
     assert sorted(model.losses.values()) == [1, 9]
