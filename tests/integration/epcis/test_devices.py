@@ -18,10 +18,11 @@ from tests.support.exchange.epcis import (
     record_facts,
     related,
 )
-from twinledger.client import Permission
+from twinledger.client import Code, LedgerError, Permission
 from twinledger.exchange.epcis.event_log import samples_of
 from twinledger.exchange.epcis.events import read_event
 from twinledger.ledger.roles import Role
+from twinledger.node.segments.serving import Serving
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -120,3 +121,29 @@ def test_the_sealed_facts_of_a_colleague_count_for_an_operator(site, load):
         "",
         set(),
     )
+
+
+def test_a_long_declaration_that_a_colleague_has_begun_counts(site, load):
+    (pallet, pallet_id), (box, _) = new_box(), new_box()
+    load(wrong := packing(5, pallet, box, note="x" * 2_000))
+    begun = read_event(declared(wrong))
+    first = begun.time_us, samples_of(begun)[0]
+    site.client().twins.record("epcis:maker", {"events": [first]})
+    load(declared(wrong))
+    assert (doubts(load(wrong)), related(site, pallet_id)) == ("", set())
+
+
+def test_a_declaration_of_an_unknown_writer_keeps_the_state(site, load, plan, monkeypatch):
+    (pallet, _), (box, _), refused = new_box(), new_box(), []
+    options = {"readers": ["member:polar"], "keep": f"{next(_YEARS)}y"}
+    load(wrong := packing(5, pallet, box), declared(wrong), by="maker/admin", **options)
+    seal_series(site, "epcis:maker", log_series(site, options))
+
+    async def as_an_earlier_release(_, request, _caller):
+        refused.append(request)
+        raise LedgerError(Code.ACCESS_DENIED, "only for admins and auditors")
+
+    monkeypatch.setattr(Serving, "entries", as_an_earlier_release)
+    made = plan(wrong, **options)
+    assert (str(made.new), "by an unknown writer" in doubts(made)) == ("nothing", True)
+    assert len(refused) == len({each.collection for each in refused})

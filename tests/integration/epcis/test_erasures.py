@@ -2,11 +2,21 @@
 
 import re
 import warnings
+from datetime import UTC, datetime
 
 import pytest
 
 from tests.support.cli.user import User
-from tests.support.exchange.epcis import document, event, export, measuring, new_box, packing
+from tests.support.exchange.epcis import (
+    GLNS,
+    document,
+    event,
+    export,
+    measuring,
+    new_box,
+    packing,
+    passage,
+)
 from twinledger import testing
 from twinledger.client import Code, LedgerError, LedgerWarning, Permission, operations
 from twinledger.consortium.governance.changes import ChangeRules
@@ -149,6 +159,27 @@ def test_an_erasure_of_private_facts_takes_their_events_along(site, tmp_path):
     maker.content.share("epcis:maker", series, ["member:polar"], make_private=True)
     maker.imports.load(path, skip_refused=True, **FOR_POLAR)
     assert export(maker, tmp_path / "rest.json")[0] == [kept]
+
+
+def test_an_erasure_of_facts_stops_no_repeat_of_a_public_file(site, tmp_path):
+    (box, box_id), maker = new_box(), site.client()
+    maker.imports.load(public := document(tmp_path, event(3, epcList=[box], disposition="active")))
+    maker.content.share(box_id, "epcis", ["member:polar"], make_private=True)
+    maker.content.erase(box_id, everything=True)
+    assert str(maker.imports.load(public).recorded) == "nothing"
+
+
+def test_a_box_whose_facts_were_erased_can_be_shipped_later(site, tmp_path):
+    (pallet, _), (box, box_id), maker = new_box(), new_box(), site.client()
+    maker.imports.load(document(tmp_path, packing(5, pallet, box, action="DELETE")), **FOR_POLAR)
+    maker.content.erase("epcis:maker", everything=True)
+    maker.content.erase(box_id, everything=True)
+    (erased,) = maker.twins.get(box_id).private_series[0].bindings
+    later = datetime.fromtimestamp(erased.to_us // 10**6 + 1, UTC).isoformat()
+    shipping = passage(0, "shipping", box, "maker", "polar") | {"eventTime": later}
+    parties = {GLNS[each]: each for each in site.members}
+    result = maker.imports.load(document(tmp_path, shipping), parties=parties)
+    assert "1 hand-over" in str(result.recorded)
 
 
 def test_the_printed_steps_of_an_erasure_work_where_models_are_required(

@@ -63,7 +63,7 @@ class Log:
         events: Its events and declarations, by `Event.identity`.
         private: The keys of those in private series. A declaration repeats its whole event.
         authors: The identities that have logged each event, as far as that is known.
-        unfounded: By key, the declarations that are not the member's word, nor in `events`.
+        unfounded: By key, the declarations of devices and unknown writers. `events` lacks them.
     """
 
     def __init__(self, member: str, origins: Origins) -> None:
@@ -134,11 +134,17 @@ class Log:
         identities = [await self._origins.identity(it) for it in self.authors[event.identity]]
         return any(each.role in KEEPERS for each in identities)
 
+    def doubted_writers(self, event: Event) -> set[str] | None:
+        """Returns the known writers of an unfounded declaration of a packing or a hand-over."""
+        declaration = None if event.key in self._declared else self.unfounded.get(event.key)
+        if declaration and (event.step in STEPS or any(facts_of(event, with_properties=False))):
+            return self.authors[declaration.identity]
+        return None
+
     def voids(self, event: Event) -> bool:
-        """Returns whether it declares an event wrong. No device undoes a packing or a hand-over."""
-        if event.key in self._declared or event.key not in self.unfounded:
-            return event.key in self._declared
-        return not (event.step in STEPS or any(facts_of(event, with_properties=False)))
+        """Returns whether it declares an event wrong. An unknown writer can so keep the state."""
+        is_unfounded = event.key in self.unfounded
+        return event.key in self._declared or (is_unfounded and not self.doubted_writers(event))
 
     def was_erased(self, time_us: int) -> bool:
         """Returns whether private events of a time were erased."""

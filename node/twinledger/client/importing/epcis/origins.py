@@ -70,8 +70,9 @@ class Origins:
             async for page in pages.read(hours.start, hours.stop, "samples"):
                 changes = (it for each in page.corrections for it in each.changes)
                 corrected = [(it.time_us, it.new) for it in changes if not it.withdrawn]
-                for each in (it for it in page.samples if it[:2] not in corrected):
-                    with suppress_codes(*_UNLISTED):
+                samples = (it for it in page.samples if it[:2] not in corrected)
+                with suppress_codes(*_UNLISTED):  # only the sealed ones need a list
+                    for each in sorted(samples, key=lambda it: it.origin is None):
                         yield Recorded(*each[:2], await self._segments.of(record, each))
 
     async def history(

@@ -66,7 +66,8 @@ class SampleStager:
 
         Those in `again` are recorded once more, under the importer's name.
         """
-        known = {(at, identity(value)) for at, value in recorded if (at, value) not in again}
+        known = {(time_us, identity(value)) for time_us, value in recorded}
+        known -= {(time_us, identity(value)) for time_us, value in again}
         new = [it for it in wanted if (it[0][0], identity(it[0][1])) not in known]
         positions = {sample[0]: position for sample, position in new}
         beside = [(each, positions[each[0]]) for each in recorded if each[0] in positions]

@@ -1,6 +1,6 @@
 """An event holds its readings. So the log must show no more than the twins' series do."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from twinledger.client.event_logs import erased_series, live_bindings
@@ -9,7 +9,7 @@ from twinledger.client.importing.epcis.samples import Readings
 from twinledger.client.importing.epcis.things import Thing, Things
 from twinledger.client.importing.standard import Client
 from twinledger.client.private_series.privacy import Privacy
-from twinledger.exchange.epcis.facts import SERIES, facts_of
+from twinledger.exchange.epcis.facts import SERIES, Fact
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
 from twinledger.twins.fleets import fleet_name
@@ -20,12 +20,14 @@ from twinledger.twins.private.defaults import decode_private_models, private_mod
 _NAME_READERS: Final = "Name the events' readers with --for"
 
 
-def erased_sample(things: Things, entry: Entry, *, with_properties: bool) -> str:
-    """Names a series from which a reading or a fact of an event was erased; else it is empty."""
+def erased_sample(things: Things, entry: Entry, facts: Iterable[tuple[str, Fact]]) -> str:
+    """Names a series from which an event's reading, or one of some facts, was erased; or ""."""
     readings = [each[:2] for each in entry.sensed.readings]
-    facts = facts_of(entry.event, with_properties=with_properties)
     stated = [(it, readings) for it in entry.sensed.twin_ids]
-    stated += [(it, [(SERIES, fact.time_us)]) for it, fact in facts]
+    for twin_id, fact in facts:
+        series = _private_series(things[twin_id]).get(SERIES)
+        if series and any(it.erased and fact.time_us < it.reach_us for it in series.bindings):
+            stated.append((twin_id, [(SERIES, fact.time_us)]))
     for twin_id, samples in stated:
         if name := erased_series(_private_series(things[twin_id]).values(), samples):
             return f"{name} of {twin_name(twin_id)}"

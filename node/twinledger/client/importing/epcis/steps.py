@@ -55,6 +55,10 @@ _UNFOUNDED: Final = (
     "An error declaration in the log is ignored, since its writer may lack the right: {}."
     " If it is true, import it yourself."
 )
+_UNKNOWN_WRITER: Final = (
+    "An event has no effect, because of an error declaration in the log by an unknown writer."
+    " If your files are right, make that change yourself."
+)
 _OF_OTHERS: Final = "events that this ledger has as those of other members"
 _AGAINST_OWN: Final = "other members' error declarations of your events"
 
@@ -174,15 +178,14 @@ class _Events:
     async def _admitted(self, entries: Sequence[Entry], *, with_properties: bool) -> list[Entry]:
         """Leaves out the events with erased samples, and others' declarations of own events."""
         twin_ids = {it for each in entries for it in each.sensed.twin_ids}
-        facts = (
-            it for each in entries for it in facts_of(each.event, with_properties=with_properties)
-        )
-        await self._things.read(twin_ids.union(it for it, _ in facts), ())
+        new = (it.event for it in entries if it.event.identity not in self._log.events)
+        facts = {it.identity: [*facts_of(it, with_properties=with_properties)] for it in new}
+        await self._things.read(twin_ids.union(it for own in facts.values() for it, _ in own), ())
         events = (*self._log.events.values(), *(each.event for each in entries))
         own, admitted = {each.key for each in events if not each.is_relayed}, []
         for entry in entries:
             position, event, _ = entry
-            if series := erased_sample(self._things, entry, with_properties=with_properties):
+            if series := erased_sample(self._things, entry, facts.get(event.identity, ())):
                 self._refuse(position, _ERASED, series)
             elif event.is_relayed and event.is_declaration and event.key in own:
                 self._staging.add(Tally(Item.ENTRIES, Fate.LEFT_OUT, 1, _AGAINST_OWN, position))
@@ -213,7 +216,8 @@ class _Events:
                 for record in (Note(text), *records):
                     self._staging.add(record)
             wanted = [((it.time_us, part), at) for at, it, _ in own for part in samples_of(it)]
-            again = [(it.time_us, part) for it in log.unfounded.values() for part in samples_of(it)]
+            declarations = (it for _, it, _ in own if it.is_declaration)  # each needs one writer
+            again = [(it.time_us, part) for it in declarations for part in samples_of(it)]
             self._samples.add(key, wanted, log.samples.get(key, ()), again)
         if any(log.was_erased(each.event.time_us) for each in new):
             self._doubt = "private events of these times were erased, and may be among them"
@@ -238,9 +242,13 @@ class _Events:
         self._wrong += [
             Entry(declared[it.key], it, sensed(it)) for it in logged if it.key in declared
         ]
-        if ignored := [*filter(None, (self._log.unfounded.get(it.event.key) for it in self._live))]:
-            authors = some({it for each in ignored for it in self._log.authors[each.identity]})
-            warn([Finding("DOUBTFUL_FACT", _UNFOUNDED.format(authors or "an unknown writer"))])
+        doubts = [
+            self._log.doubted_writers(it.event) for it in entries if it.event.key not in declared
+        ]
+        if devices := {it for each in doubts for it in each or ()}:
+            warn([Finding("DOUBTFUL_FACT", _UNFOUNDED.format(some(devices)))])
+        if set() in doubts:
+            warn([Finding("DOUBTFUL_FACT", _UNKNOWN_WRITER)])
         if count := sum(it.event.key in void and not it.event.is_declaration for it in entries):
             self._staging.add(Note(f"declared wrong, and without effect: {plural(count, 'event')}"))
 
