@@ -1,6 +1,7 @@
 """A device may write its member's log and facts, but neither relate nor hand over through them."""
 
 from itertools import count
+from unittest.mock import Mock
 
 import pytest
 
@@ -19,6 +20,7 @@ from tests.support.exchange.epcis import (
     related,
 )
 from twinledger.client import Code, LedgerError, Permission
+from twinledger.client.importing.epcis.vouching import Writers
 from twinledger.exchange.epcis.event_log import samples_of
 from twinledger.exchange.epcis.events import read_event
 from twinledger.ledger.roles import Role
@@ -147,3 +149,44 @@ def test_a_declaration_of_an_unknown_writer_keeps_the_state(site, load, plan, mo
     made = plan(wrong, **options)
     assert (str(made.new), "by an unknown writer" in doubts(made)) == ("nothing", True)
     assert len(refused) == len({each.collection for each in refused})
+
+
+def test_a_devices_declaration_prevents_no_hand_over(site, load, device):
+    pallet, _ = new_box()
+    shipping = passage(5, "shipping", pallet, "maker", "polar")
+    load(event(3, epcList=[pallet]))
+    log(device, "events", declared(shipping))
+    assert "you offer" in str(load(shipping))
+
+
+@pytest.mark.parametrize("is_by_device", [True, False])
+def test_only_a_valid_declaration_ends_a_packings_hold_on_its_reading(
+    site, load, device, is_by_device
+):
+    (pallet, pallet_id), (box, _) = new_box(), new_box()
+    wrong = measuring(6, pallet, {5: 5.0})
+    also = packing(7, pallet, box, sensorElementList=wrong["sensorElementList"])
+    load(wrong, also)
+    log(device if is_by_device else site.client(), "events", declared(also))
+    load(declared(wrong))
+    assert len(site.client().twins.samples(pallet_id, "temperature")) == is_by_device
+
+
+def test_an_event_that_was_declared_wrong_vouches_for_no_fact(site, load):
+    (pallet, pallet_id), (box, box_id) = new_box(), new_box()
+    false = packing(10, pallet, action="DELETE")
+    load(event(3, epcList=[pallet, box]), false, declared(false))
+    site.client().access.grant(pallet_id, "member:polar", [Permission.WRITE], path="telemetry")
+    record_facts(site.client("polar/admin"), false)
+    assert "by polar/admin" in doubts(load(packing(5, pallet, box), by="maker/admin"))
+    assert related(site, pallet_id) == {box_id}
+
+
+def test_without_a_history_no_writer_is_known_to_lack_the_right(site, load, device, monkeypatch):
+    (pallet, pallet_id), (box, _) = new_box(), new_box()
+    options = {"readers": ["member:polar"], "public": True, "keep": f"{next(_YEARS)}y"}
+    load(event(3, epcList=[pallet, box], disposition="active"), **options)
+    record_facts(device, packing(10, pallet, action="DELETE"))
+    monkeypatch.setattr(Writers, "_follow", Mock(side_effect=LedgerError(Code.PRUNED, "")))
+    assert "Not changed" in doubts(load(packing(5, pallet, box), by="maker/admin", **options))
+    assert related(site, pallet_id) == set()

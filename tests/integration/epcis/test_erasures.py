@@ -204,3 +204,12 @@ def test_the_printed_steps_of_an_erasure_work_where_models_are_required(
     user.follow(Step.BEGIN_SERIES_AGAIN, user.fail("IMPORT_REFUSED", *load))
     user.type(*load, "--skip-refused")
     assert sorted(export(maker, tmp_path / "rest.json")[0], key=lambda it: it["eventTime"]) == rest
+
+
+def test_an_operator_that_erases_facts_hears_of_the_logs_that_it_cannot_see(site, tmp_path):
+    site.admit("maker/dock")
+    dock, fan = site.client("maker/dock"), "urn:twinledger:twin:fan"
+    dock.imports.load(document(tmp_path, packing(5, new_box()[0], fan)), **FOR_POLAR)
+    dock.content.erase("epcis:maker", everything=True)
+    with pytest.warns(LedgerWarning, match="could not be read: epcis:polar"):
+        dock.content.erase("fan", everything=True)
