@@ -67,8 +67,9 @@ class Log:
     """
 
     def __init__(self, member: str, origins: Origins) -> None:
-        self.member, self._origins = member, origins
-        self.authors = defaultdict[tuple[str, bool], set[str]](set)
+        self._origins = origins
+        self.member: str = member
+        self.authors: defaultdict[tuple[str, bool], set[str]] = defaultdict(set)
         self.unfounded: dict[tuple[int, str], Event] = {}
         self.twins: dict[str, Twin] = {}
         self.samples: dict[tuple[str, str], list[tuple[int, Any]]] = {}
