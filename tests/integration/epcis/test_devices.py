@@ -5,7 +5,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.integration.segments.holding import seal_series
 from tests.support.exchange.epcis import (
     PARTIES,
     declared,
@@ -19,6 +18,7 @@ from tests.support.exchange.epcis import (
     record_facts,
     related,
 )
+from tests.support.exchange.sealing import seal_series
 from twinledger.client import Code, LedgerError, Permission
 from twinledger.client.importing.epcis.vouching import Writers
 from twinledger.exchange.epcis.event_log import samples_of

@@ -45,8 +45,9 @@ class Serving:
         day = DayId(request.collection, request.day)
 
         def page(state: ChainReader) -> pb.ListSegmentsResponse:
-            visibility, collection = visibility_of(caller, state), find_collection(state, day[0])
-            if not (visibility.whole or reads_collection(visibility.reader, collection)):
+            visibility, it = visibility_of(caller, state), find_collection(state, day.collection)
+            is_allowed = visibility.whole or reads_collection(visibility.reader, it)
+            if day.collection and not is_allowed:  # an empty name is everybody's SERIES_NOT_BOUND
                 raise LedgerError(Code.ACCESS_DENIED, "only its readers may list a collection")
             self.held.require(state, day)
             entries = self.held.entries(state, *day, request.after, request.after + MAX_PAGE)
