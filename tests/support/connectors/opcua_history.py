@@ -51,6 +51,9 @@ class Server:
         if not self.is_up:
             raise unavailable("it is down")
 
+    async def read(self, nodes) -> list[ua.DataValue]:
+        return [self.history[-1] for _ in nodes]
+
     async def results(self, request, _type, count: int) -> list[ua.HistoryReadResult]:
         await self.ping()
         if status := self.refusal(parameters := request.Parameters):
@@ -59,9 +62,9 @@ class Server:
 
     def _page(self, parameters, node) -> ua.HistoryReadResult:
         details = parameters.HistoryReadDetails
-        values = [
-            it for it in self.history if details.StartTime <= it.SourceTimestamp < details.EndTime
-        ]
+        start, end = details.StartTime, details.EndTime
+        values = [it for it in self.history if start <= it.SourceTimestamp < end]
+        values += [it for it in reversed(self.history) if end < it.SourceTimestamp <= start]
         values = self.points.pop(node.ContinuationPoint) if node.ContinuationPoint else values
         if parameters.ReleaseContinuationPoints:
             return ua.HistoryReadResult()

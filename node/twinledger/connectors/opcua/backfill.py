@@ -17,12 +17,14 @@ from asyncua.ua.status_codes import StatusCodes
 from twinledger.client import Value
 from twinledger.connectors import Kind, Reading
 from twinledger.connectors.opcua.intake import Intake
-from twinledger.connectors.opcua.session import Fault, Session
+from twinledger.connectors.opcua.session import Fault, Session, batches
 from twinledger.connectors.opcua.values import Change, change_of, datetime_of
 from twinledger.connectors.opcua.variables import Cause, Gap, Phase, Variable
+from twinledger.ledger.limits import DAY_US
 
 PAGE_VALUES: Final = 200
 _NODES_MAX: Final = 100
+_LAST_VALUES: Final = 16
 _SPREAD_US: Final = 60 * 10**6
 """How far apart the positions of variables may be that share a request, and so its period."""
 _IDLE_PAGES_MAX: Final = 10
@@ -85,6 +87,11 @@ class _Stretch:
         self._tie_us, self._ties = 0, list[Value]()
         """The time of the last value that it has seen, and all values with that time."""
 
+    @property
+    def cursor(self) -> tuple[Variable, bytes]:
+        """Its variable, and where the server goes on."""
+        return self.variable, self.point
+
     def take(self, result: ua.HistoryReadResult) -> bool:
         """Adds a page to the intake, and returns whether another one must be read."""
         seen_us, values = self._seen_us, getattr(result.HistoryData, "DataValues", None) or ()
@@ -130,11 +137,8 @@ class _Stretch:
             is_stored = time_us == self._stored_us == self.variable.latest_us
             is_lost = is_stored and self.variable.is_latest(value) is False
         if is_lost:
-            self._note_tie(time_us)
+            self._intake.note_tie(self.variable, time_us)
         self._ties.append(value)
-
-    def _note_tie(self, time_us: int) -> None:
-        self._intake.note_gap(self.variable, range(time_us - 1, time_us + 1), Cause.CLOCK)
 
     def _reach(self, time_us: int) -> None:
         if time_us <= self.reached_us:
@@ -151,7 +155,7 @@ class _Stretch:
         """Notes the gap before the end, if there is one."""
         was_down = self._started_us > self.variable.server_us
         if self.reached_us == self.end_us and (was_down or self._tie_us != self.end_us):
-            self._note_tie(self.end_us)
+            self._intake.note_tie(self.variable, self.end_us)
         # A history need not have a value that is not good, so then its end cannot be checked.
         if not self._has_ended and (self.point or self._ends_well):
             self._doubt = Cause.HISTORY_SHORT
@@ -161,12 +165,23 @@ class _Stretch:
     def fail(self, status: int) -> None:
         """Notes the rest as a gap. A property's is final, as its values must keep their order."""
         if self.reached_us == self.end_us:
-            self._note_tie(self.end_us)
+            self._intake.note_tie(self.variable, self.end_us)
         may_pass = status in _PASSING and self.variable.kind is Kind.SAMPLE
         self._doubt = Cause.HISTORY_FAILED if may_pass else Cause.NO_HISTORY
         if not (may_pass and self._is_retry):
             self._reach(self.end_us)
         self.is_finished = True
+
+
+def _since_stored(variable: Variable, result: ua.HistoryReadResult) -> list[tuple[bool, Value]]:
+    """Returns a history's values from the stored one on, each after whether its time is later."""
+    latest_us, values = variable.latest_us, getattr(result.HistoryData, "DataValues", None) or ()
+    rounded_us = latest_us - latest_us % _MILLISECOND_US
+    return [
+        (it.time_us >= latest_us + _MILLISECOND_US, it.outcome.value)
+        for it in (change_of(variable, each, 0) for each in values)
+        if isinstance(it.outcome, Reading) and (it.time_us == rounded_us or it.time_us >= latest_us)
+    ]
 
 
 class History:
@@ -179,9 +194,45 @@ class History:
         self._has_bounds = True
         self._retry_at, self._pause_seconds = 0.0, _PAUSE_SECONDS_MIN
 
-    async def backfill(self, ends: Mapping[Variable, Change]) -> None:
+    async def backfill(self, ends: Mapping[Variable, Change], quiet: Sequence[Variable]) -> None:
         """See `Backfill`."""
         await self._fill(ends.items())
+        try:
+            for group in batches(quiet, self._nodes_max):
+                await self._check_quiet(group)
+        except Fault:  # without its history, the server's word on the present value stands
+            await self._session.ping()
+
+    async def _check_quiet(self, group: Sequence[Variable]) -> None:
+        """Notes a gap where the history shows changes, although the stored value is present.
+
+        It reads backwards, so that one request serves variables whose times are far apart.
+        """
+        times_us = [it for each in group for it in (each.latest_us, each.subscribed_us)]
+        details = ua.ReadRawModifiedDetails(
+            IsReadModified=False,
+            StartTime=datetime_of(max(times_us) + DAY_US),
+            EndTime=datetime_of(min(each.latest_us for each in group) - _MILLISECOND_US),
+            NumValuesPerNode=_LAST_VALUES,
+            ReturnBounds=False,
+        )
+        results = await self._request(details, [(each, b"") for each in group])
+        cursors = zip(group, (each.ContinuationPoint for each in results), strict=True)
+        if unfinished := [(variable, point) for variable, point in cursors if point]:
+            with suppress(Fault):  # the next request tells whether the server has failed
+                await self._request(details, unfinished, releases=True)
+        moved = []
+        for variable, result in zip(group, results, strict=True):
+            own = _since_stored(variable, result)
+            is_tied = sum(not is_later for is_later, _ in own) > 1
+            if is_tied and any(value != own[0][1] for _, value in own):
+                self._intake.note_tie(variable, variable.latest_us)
+            elif any(is_later for is_later, _ in own):  # perhaps only since the subscription
+                moved.append(variable)
+        nodes = [self._session.node_id(each.mapping.node) for each in moved]
+        for variable, data in zip(moved, await self._session.read(nodes), strict=True):
+            if change_of(variable, data, 0).time_us == variable.latest_us:
+                self._intake.note_tie(variable, variable.latest_us)
 
     async def retry(self, variables: Iterable[Variable]) -> None:
         """Tries the open gaps again, at growing intervals."""
@@ -236,7 +287,7 @@ class History:
         )
         reading = group
         while reading:
-            results = await self._request(details, reading)
+            results = await self._request(details, [it.cursor for it in reading])
             for stretch, result in zip(reading, results, strict=True):
                 if result.StatusCode.is_bad():
                     stretch.point = b""
@@ -247,7 +298,7 @@ class History:
             await self._intake.commit()
             if unneeded := [each for each in reading if each.point and each.is_finished]:
                 with suppress(Fault):  # the next request tells whether the server has failed
-                    await self._request(details, unneeded, releases=True)
+                    await self._request(details, [it.cursor for it in unneeded], releases=True)
             reading = [each for each in reading if each.point and not each.is_finished]
 
     def _can_retry(self, status: int, details: ua.ReadRawModifiedDetails, count: int) -> bool:
@@ -263,7 +314,7 @@ class History:
     async def _request(
         self,
         details: ua.ReadRawModifiedDetails,
-        stretches: Sequence[_Stretch],
+        cursors: Sequence[tuple[Variable, bytes]],
         *,
         releases: bool = False,
     ) -> list[ua.HistoryReadResult]:
@@ -273,9 +324,8 @@ class History:
         request.Parameters.ReleaseContinuationPoints = releases
         request.Parameters.NodesToRead = [
             ua.HistoryReadValueId(
-                self._session.node_id(each.variable.mapping.node),
-                ContinuationPoint=each.point or None,
+                self._session.node_id(variable.mapping.node), ContinuationPoint=point or None
             )
-            for each in stretches
+            for variable, point in cursors
         ]
-        return await self._session.results(request, ua.HistoryReadResponse, len(stretches))
+        return await self._session.results(request, ua.HistoryReadResponse, len(cursors))

@@ -27,8 +27,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 Changes: TypeAlias = Mapping[Variable, Sequence[Change]]
-Backfill: TypeAlias = Callable[[Mapping[Variable, Change]], Awaitable[None]]
-"""Stores the values that each variable had between its position and a change, or notes gaps."""
+Backfill: TypeAlias = Callable[[Mapping[Variable, Change], Sequence[Variable]], Awaitable[None]]
+"""Stores the values that each variable had between its position and a change, or notes gaps.
+
+The variables in the second argument have come back with their stored value and time.
+"""
 
 OUTCOMES: Final = ("live", "history", "repeat", "bad", "uncertain", "unusable")
 _QUIET_SECONDS: Final = 60.0
@@ -88,8 +91,10 @@ class Intake:
                 runs[variable] = own[:count]
                 if own[count:]:
                     rest[variable] = own[count:]
-            if ends := {it: own[0] for it, own in runs.items() if self._is_behind(it, own[0])}:
-                await backfill(ends)
+            ends = {it: own[0] for it, own in runs.items() if self._is_behind(it, own[0])}
+            quiet = [it for it, own in runs.items() if _is_quiet(it, own[0])]
+            if ends or quiet:
+                await backfill(ends, quiet)
             for variable, own in runs.items():
                 for change in own:
                     self._take(variable, change)
@@ -205,6 +210,10 @@ class Intake:
         detail = f"{cause}, for the {variable.subject}"
         self._problems.report(_VARIABLES, LedgerError(Code.READINGS_MISSED, detail))
 
+    def note_tie(self, variable: Variable, time_us: int) -> None:
+        """Adds the gap around a time that several values have had."""
+        self.note_gap(variable, range(time_us - 1, time_us + 1), Cause.CLOCK)
+
     def note_read(self, variable: Variable, from_us: int, to_us: int) -> None:
         """Notes that the values of a period are added, or lie in a new gap."""
         variable.shorten_gap(from_us, to_us)
@@ -258,8 +267,13 @@ def _has_doubtful_time(variable: Variable, change: Change) -> bool:
     return change.time_us <= variable.known_us or variable.latest_us < variable.highest_us
 
 
+def _is_quiet(variable: Variable, change: Change) -> bool:
+    is_comparable = variable.phase is Phase.BEHIND and not variable.has_other_unit
+    return is_comparable and _may_be_unchanged(variable, change)
+
+
 def _may_be_unchanged(variable: Variable, change: Change) -> bool:
-    """Returns whether only the server's time is new, which any client's read may have caused."""
+    """Returns whether at most the server's time is new, which any client's read may have caused."""
     return (
         isinstance(change.outcome, Reading)
         and change.time_us == variable.latest_us == variable.known_us

@@ -325,8 +325,19 @@ def test_only_a_server_time_within_the_outage_shows_that_a_value_came(second, ga
         (busy(1), [(1, 1, "CLOCK")]),
         (Server(1, started_us=at(2)), []),
         (Server(1, started_us=at(4)), [(1, 1, "CLOCK")]),
+        (Server(1, 3, 1), [(1, 1, "CLOCK")]),
+        (Server(1, 9), []),
     ],
-    ids=["unchanged", "absent", "changed back", "busy", "started before", "restarted"],
+    ids=[
+        "unchanged",
+        "absent",
+        "changed back",
+        "busy",
+        "started before",
+        "restarted",
+        "moved on",
+        "later",
+    ],
 )
 def test_the_history_decides_whether_a_new_server_time_is_a_change(server, gaps):
     recorder = Recorder()
@@ -335,6 +346,23 @@ def test_the_history_decides_whether_a_new_server_time_is_a_change(server, gaps)
         recorder.variables[0].subscribed_us = at(8)
         recorder.receive(replace(value(1), ServerTimestamp=datetime_of(at(second))), server=server)
     assert (recorder.values(), recorder.gaps()) == ([1], gaps)
+
+
+@pytest.mark.parametrize(
+    ("server", "gaps"),
+    [
+        (Server(*range(-30, 2)), []),
+        (Server(1, 1), []),
+        (Server(*range(40)), []),
+        (busy(1), []),
+        (Server(1, value(1, number=2.0), 1), [(1, 1, "CLOCK")]),
+        (Server(3, 1), [(1, 1, "CLOCK")]),
+    ],
+    ids=["unchanged", "written twice", "changed since", "busy", "changed back", "went back"],
+)
+def test_the_history_can_contradict_a_variable_that_seems_unchanged(recorder, server, gaps):
+    recorder.receive(1, server=server)
+    assert (recorder.values(), recorder.gaps(), server.points) == ([1], gaps, {})
 
 
 def test_an_overflow_that_ends_with_the_stored_value_and_time_is_a_gap(recorder):
