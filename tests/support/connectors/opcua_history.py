@@ -64,7 +64,7 @@ class Server:
         details = parameters.HistoryReadDetails
         start, end = details.StartTime, details.EndTime
         values = [it for it in self.history if start <= it.SourceTimestamp < end]
-        values += [it for it in reversed(self.history) if end < it.SourceTimestamp <= start]
+        values = values[::-1] if start == ua.get_win_epoch() else values
         values = self.points.pop(node.ContinuationPoint) if node.ContinuationPoint else values
         if parameters.ReleaseContinuationPoints:
             return ua.HistoryReadResult()

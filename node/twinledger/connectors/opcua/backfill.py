@@ -211,8 +211,8 @@ class History:
         times_us = [it for each in group for it in (each.latest_us, each.subscribed_us)]
         details = ua.ReadRawModifiedDetails(
             IsReadModified=False,
-            StartTime=datetime_of(max(times_us) + DAY_US),
-            EndTime=datetime_of(min(each.latest_us for each in group) - _MILLISECOND_US),
+            StartTime=ua.get_win_epoch(),  # none, since node-opcua mistakes a reversed period
+            EndTime=datetime_of(max(times_us) + DAY_US),
             NumValuesPerNode=_LAST_VALUES,
             ReturnBounds=False,
         )
@@ -224,11 +224,11 @@ class History:
         moved = []
         for variable, result in zip(group, results, strict=True):
             own = _since_stored(variable, result)
-            is_tied = sum(not is_later for is_later, _ in own) > 1
-            if is_tied and any(value != own[0][1] for _, value in own):
+            tied = [value for is_later, value in own if not is_later]
+            if any(each != tied[0] for each in tied):
                 self._intake.note_tie(variable, variable.latest_us)
-            elif any(is_later for is_later, _ in own):  # perhaps only since the subscription
-                moved.append(variable)
+            elif any(is_later and not variable.is_latest(value) for is_later, value in own):
+                moved.append(variable)  # perhaps only since the subscription
         nodes = [self._session.node_id(each.mapping.node) for each in moved]
         for variable, data in zip(moved, await self._session.read(nodes), strict=True):
             if change_of(variable, data, 0).time_us == variable.latest_us:

@@ -352,13 +352,22 @@ def test_the_history_decides_whether_a_new_server_time_is_a_change(server, gaps)
     ("server", "gaps"),
     [
         (Server(*range(-30, 2)), []),
-        (Server(1, 1), []),
+        (Server(1, 1, 3), []),
+        (Server(1, value(3, number=1.0), 1), []),
         (Server(*range(40)), []),
         (busy(1), []),
-        (Server(1, value(1, number=2.0), 1), [(1, 1, "CLOCK")]),
+        (Server(*range(-30, 2), value(1, number=2.0), 1), [(1, 1, "CLOCK")]),
         (Server(3, 1), [(1, 1, "CLOCK")]),
     ],
-    ids=["unchanged", "written twice", "changed since", "busy", "changed back", "went back"],
+    ids=[
+        "unchanged",
+        "written twice",
+        "logged again",
+        "changed since",
+        "busy",
+        "changed back",
+        "went back",
+    ],
 )
 def test_the_history_can_contradict_a_variable_that_seems_unchanged(recorder, server, gaps):
     recorder.receive(1, server=server)
