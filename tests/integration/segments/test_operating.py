@@ -15,10 +15,10 @@ from http.client import HTTPConnection
 
 import pytest
 
-from tests.integration.segments import forgetful_node
 from tests.integration.segments.plain_list import UNWARNED
 from tests.support.cli.commands import answer, run
 from tests.support.cli.user import until
+from tests.support.nodes import forgetful_node
 from tests.support.nodes.devnets import new_devnet
 from tests.support.nodes.joining import make_join
 from tests.support.nodes.membership import SLOW_TICKS
