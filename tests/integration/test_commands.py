@@ -4,7 +4,7 @@ import asyncio
 import json
 import time
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import AbstractAsyncContextManager, ExitStack, aclosing
+from contextlib import AbstractAsyncContextManager, ExitStack, aclosing, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -22,6 +22,7 @@ from twinledger.client import (
     Code,
     CommandOutcome,
     CommandStatus,
+    Expired,
     Identity,
     Ledger,
     Permission,
@@ -36,6 +37,7 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client.connection.ledger_time import LedgerTime
+from twinledger.client.internal.connection import session_of
 from twinledger.v1.ledger_service_pb2 import ProveRequest
 from twinledger.v1.twin_service_pb2 import WatchResponse
 
@@ -158,6 +160,35 @@ def test_expiry_is_proven_by_a_block_even_on_an_idle_ledger(world: World) -> Non
     assert world.admin.head().header.time_us >= twin.commands[0].deadline_us
     with refused(Code.COMMAND_EXPIRED):
         world.device.twins.answer(twin.commands[0])
+
+
+@pytest.mark.parametrize("sleeps", [1, 2])
+def test_a_sender_that_sleeps_while_it_proves_the_expiry_still_gets_the_answer(
+    world: World, sleeps: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Only a second expiry in a row is reported, since a wrong clock would give one for ever."""
+    world.admin.twins.create(twin_id := f"pump-sleeps-{sleeps}")
+    number = world.send(twin_id, "reboot", within_seconds=3_600)
+    slept: list[int] = []
+    clients: list[Ledger] = []
+
+    async def sleep(*_: object) -> int:
+        slept.append(1)
+        if len(slept) == sleeps:
+            await asyncio.to_thread(world.device.send, answer)
+            await session_of(clients[0]).linearize(None)
+        raise Expired("transaction")
+
+    async def story() -> CommandOutcome:
+        async with world.connected("admin") as admin:
+            clients.append(admin)
+            session_of(admin).time.skipped_us = lambda: 7_200_000_000
+            return await admin.twins.outcome(twin_id, number)
+
+    answer = world.device.sign(op.answer_command(twin_id, "reboot", number, 1))
+    monkeypatch.setattr(commands, "_cause_block", sleep)
+    with refused(Code.EXPIRED) if sleeps > 1 else nullcontext():
+        assert asyncio.run(story()).result == 1
 
 
 def test_a_request_that_expires_or_is_answered_while_the_device_works_is_not_yielded(

@@ -27,6 +27,8 @@ _JUMP_POLL_SECONDS: Final = 0.2
 """How soon a caller that waits for an answer notices that a test ledger has been advanced."""
 REREAD_SECONDS: Final = 10.0
 """The longest time between two reads, and so the longest delay by a watch that omits updates."""
+_OUTLIVED: Final = (Code.EXPIRED, Code.OUTCOME_UNKNOWN)
+"""How a transaction ends whose sender was suspended before or after it was sent."""
 
 _RELEVANT: Final = (None, "send_command", "answer_command", "retire_twin", "transfer_twin")
 """The kinds of updates that change requests. None is a withheld one, which may be of any kind."""
@@ -96,6 +98,7 @@ async def outcome(
     session: Session, writer: Writer, reads: Reads, twin_id: str, number: int
 ) -> CommandOutcome:
     """Waits until a request is answered, or until a block at its deadline has it unanswered."""
+    has_failed = False
     while True:
         head = await reads.head(None)
         twin = await reads.complete_twin(twin_id)
@@ -111,10 +114,14 @@ async def outcome(
         if left_us <= 0:
             try:
                 left_us = request.deadline_us - await _cause_block(writer, request)
+                has_failed = False
             except LedgerError as error:
-                # A test ledger may be advanced past the transaction's lifetime while it travels.
-                if not (session.time.may_jump and error.code is Code.EXPIRED):
+                # The machine may sleep past that transaction's lifetime, or a test ledger be
+                # advanced past it. Its fate says nothing about the request's.
+                may_jump = session.time.may_jump and error.code is Code.EXPIRED
+                if error.code not in _OUTLIVED or (has_failed and not may_jump):
                     raise
+                has_failed = True
         if left_us > 0:
             reread_seconds = _JUMP_POLL_SECONDS if session.time.may_jump else REREAD_SECONDS
             await _until_changed(reads, twin, min(left_us / 1e6, reread_seconds))

@@ -2,6 +2,7 @@ package twinledger
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"maps"
 	"slices"
@@ -63,6 +64,7 @@ func (t Twins) Answer(ctx context.Context, a Answer) (*Receipt, error) {
 // Only a block shows that the deadline has passed. If the ledger is idle then, this submits a
 // transaction that is rejected and changes nothing.
 func (t Twins) Outcome(ctx context.Context, name string, number uint64) (*Outcome, error) {
+	hasFailed := false
 	for blockTimeUs := int64(0); ; { // of a block that is no newer than the next read
 		twin, err := t.Get(ctx, name)
 		if err != nil {
@@ -88,7 +90,11 @@ func (t Twins) Outcome(ctx context.Context, name string, number uint64) (*Outcom
 		case twin.Retired:
 			return nil, errorf(ErrTwinRetired, "%s; no request to it can be answered", name)
 		case left <= 0:
-			if blockTimeUs, err = t.blockTimeAfter(ctx, twin.ID, request); err != nil {
+			blockTimeUs, err = t.blockTimeAfter(ctx, twin.ID, request)
+			// The machine may sleep past that transaction's lifetime. Its fate says nothing about the request's.
+			if hasFailed = !hasFailed && (errors.Is(err, ErrExpired) || errors.Is(err, ErrOutcomeUnknown)); hasFailed {
+				continue
+			} else if err != nil {
 				return nil, err
 			}
 			left = timeOf(request.DeadlineUs).Sub(timeOf(blockTimeUs))

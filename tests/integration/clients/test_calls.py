@@ -109,6 +109,19 @@ def test_a_command_that_nobody_answers_expires_on_an_idle_ledger(client: Client,
     assert outcome["status"] == "EXPIRED"
 
 
+@pytest.mark.full
+def test_the_expiry_of_the_transaction_that_proves_a_deadline_is_not_the_commands_outcome(
+    site: Site, driver: Driver, proxy: LyingNode, twin: str
+):
+    """So it is refused if the client's machine has slept between signing and sending."""
+    refusals = iter([None, Refusal("EXPIRED")])
+    with site.connect(driver, profile=trusting(proxy)) as client:
+        client.call("create", twin=twin)
+        proxy.refuse = lambda method, _: next(refusals, None) if method in SUBMISSIONS else None
+        outcome = client.call("command", twin=twin, name="start", value=None, within_seconds=5)
+    assert (outcome["status"], [*refusals]) == ("EXPIRED", [])
+
+
 @pytest.fixture(scope="module")
 def many(ledger: SyncLedger) -> list[str]:
     """The ids of more twins than a page holds. The first has as many updates."""

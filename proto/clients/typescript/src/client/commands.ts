@@ -6,7 +6,7 @@
  */
 
 import { fail, LedgerError } from "../core/errors.js";
-import { Rejected } from "./failures.js";
+import { hasCode, Rejected } from "./failures.js";
 import { Cancellation, type Limit } from "./limit.js";
 import { answerCommand } from "./operations.js";
 import type { Reads } from "./reads.js";
@@ -99,6 +99,7 @@ export async function outcome(
   limitOf: () => Limit,
 ): Promise<CommandOutcome> {
   const { reads, session } = sender;
+  let hasFailed = false;
   for (;;) {
     const head = await reads.head(limitOf());
     const twin = await reads.twin(twinId, limitOf(), true);
@@ -119,7 +120,14 @@ export async function outcome(
       return unanswered("EXPIRED", number);
     requireActive(twin);
     let leftUs = deadline.us - session.nowUs;
-    if (leftUs <= 0) leftUs = deadline.us - (await causeBlock(sender, request, limitOf()));
+    try {
+      if (leftUs <= 0) leftUs = deadline.us - (await causeBlock(sender, request, limitOf()));
+      hasFailed = false;
+    } catch (error) {
+      // The machine may sleep past that transaction's lifetime. Its fate is not the request's.
+      if (hasFailed || !hasCode(error, "EXPIRED", "OUTCOME_UNKNOWN")) throw error;
+      hasFailed = true;
+    }
     if (leftUs > 0)
       await untilChanged(reads, twin, Math.min(Number(leftUs) / 1000, REREAD_MS), limitOf());
   }
