@@ -28,7 +28,7 @@ from twinledger.node.monitoring.certification_alarm import (
 from twinledger.node.monitoring.order_alarm import Alarm, Leadership, OrderAlarm
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pending, Pool
-from twinledger.node.ordering.replica import Replica
+from twinledger.node.ordering.replica import Arrivals, Replica
 from twinledger.node.peers.transport import Peer
 from twinledger.node.rounds import Rounds
 from twinledger.v1.peer_service_pb2 import LeadershipCall
@@ -204,6 +204,10 @@ class LeaderWatch:
     _looked_at: Leadership | None = None
     """The leadership that the alarms about certification are about."""
     _called_s: float = float("-inf")
+    _agreed: int = 0
+    """The height that more than f members have executed."""
+    _heard_of: Arrivals = field(default_factory=Arrivals)
+    """When this node learned that they had executed the blocks which it has not."""
 
     async def run(self, rounds: Rounds) -> None:
         """Calls `look` in every round until it is cancelled."""
@@ -215,6 +219,7 @@ class LeaderWatch:
     def look(self) -> Alarm | None:
         """Checks the leader and repeats this node's call; returns a newly raised alarm."""
         now_s, core, previous = self.now_s(), self.replica.core, self.alarm.shared
+        self._note_agreed()
         new = self.alarm.look(
             now_s,
             self._leader_elsewhere(),
@@ -222,6 +227,7 @@ class LeaderWatch:
             nodes=len(core.configuration.voters),
             committed=core.commit,
             executed=self.notifier.height,
+            agreed=self._agreed,
         )
         withheld = self._withheld()
         if withheld and self._withheld_from != self.replica.leadership:
@@ -245,6 +251,12 @@ class LeaderWatch:
         self._echo_calls(now_s)
         self._act()
         return self.alarm.standing if new else None
+
+    def _note_agreed(self) -> None:
+        agreed = self.heads.keeper.gathering.agreed_size() - 1
+        if agreed > self._agreed:
+            self._heard_of.note(self._agreed + 1, self.replica.clock.now_us())
+            self._agreed = agreed
 
     def _look_at_certification(self, now_s: float) -> None:
         replica, core, was_raised = self.replica, self.replica.core, bool(self._about_heads())
@@ -293,11 +305,15 @@ class LeaderWatch:
 
         Only executed blocks count: a leader may send, and later replace, blocks with any time. A
         node that does not vote yet is catching up, perhaps hardly faster than the blocks were made.
+        So may a voter. For it a block has come when it hears that other members have executed it.
         """
         header, leadership = execution.header, self._leader_elsewhere()
         came_us = self.replica.arrivals.take(header.height)
+        heard_us = self._heard_of.take(header.height)
         if leadership is None or came_us is None or not execution.transactions:
             return
+        if heard_us is not None and header.height <= self._agreed:
+            came_us = min(came_us, heard_us)
         is_voter = self.replica.core.configuration.is_voter(self.node_id)
         if header.term == leadership[0] and is_voter:
             max_lag_us = self.replica.limits().max_clock_lead_us

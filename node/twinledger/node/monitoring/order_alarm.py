@@ -78,11 +78,13 @@ class OrderAlarm:
         default_factory=lambda: deque([(None, 0.0)], maxlen=_REMEMBERED)
     )
     """Each leadership with its start, the newest last; None where no leader is responsible."""
-    _late: tuple[TransactionId, int] | None = None
-    """The oldest transaction if it is overdue, and the commit height when it became so.
+    _late: tuple[TransactionId, int, int] | None = None
+    """The oldest transaction if it is overdue, and `committed` and `agreed` when it became so.
 
-    It may be in a block up to that height that is not executed yet.
+    It may be in a block up to those heights that is not executed yet.
     """
+    _executed: tuple[int, float] = (0, float("-inf"))
+    """The executed height, and since when."""
 
     def look(
         self,
@@ -92,13 +94,18 @@ class OrderAlarm:
         nodes: int = 1,
         committed: int = 0,
         executed: int = 0,
+        agreed: int = 0,
     ) -> bool:
         """Checks how long the oldest transaction has waited; returns whether an alarm is new.
 
         `leadership` is None unless another node leads. Each of the `nodes` may have had as long a
         queue ahead of the transaction as this one, so filling pools gets no leader blamed.
         `committed` and `executed` are heights: a node that is behind learns late what was ordered.
+        `agreed` is the height that other members have executed. It excuses the leader only while
+        this node advances, or a leader could hide behind the blocks that it keeps back.
         """
+        if executed != self._executed[0]:
+            self._executed = executed, now_s
         if leadership != self._leaderships[-1][0]:
             self._leaderships.append((leadership, now_s))
             self.standing = None
@@ -108,8 +115,9 @@ class OrderAlarm:
             self.standing, self.shared = None, ""
             return False
         if self._late is None or self._late[0] != oldest.id:
-            self._late = oldest.id, committed
-        if executed < self._late[1]:
+            self._late = oldest.id, committed, agreed
+        is_advancing = now_s - self._executed[1] < self.within_s
+        if executed < self._late[1] or (is_advancing and executed < self._late[2]):
             self.standing, self.shared = None, ""
             return False
         wait = waits.get(leadership[1], Wait()) if leadership else Wait()

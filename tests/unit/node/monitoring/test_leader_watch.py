@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Collection
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
@@ -162,7 +163,8 @@ def test_enough_callers_means_a_majority_of_all_ordering_nodes(
 
 def watch(node: Led, now: list[float]) -> LeaderWatch:
     node.pool.now_s = lambda: now[0]
-    no_witness: Any = SimpleNamespace(signs=False, late_height=None)
+    keeper = SimpleNamespace(gathering=SimpleNamespace(agreed_size=lambda: 0))
+    no_witness: Any = SimpleNamespace(signs=False, late_height=None, keeper=keeper)
     return LeaderWatch(
         ME,
         node.replica,
@@ -233,6 +235,41 @@ def test_a_newcomer_that_catches_up_slowly_does_not_accuse_the_leader_of_old_blo
         assert watching.warnings() == []
 
     run_story(story)
+
+
+@pytest.mark.parametrize(("backdated_s", "callers"), [(0, set()), (60, {ME})])
+def test_a_voter_that_catches_up_slowly_accuses_only_a_leader_that_backdates(
+    backdated_s: int, callers: set[NodeId], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Block n is made at 1,000 + 10 n s. The voter hears of that, and gets it 500 s later."""
+
+    def story(node: Led, watching: LeaderWatch, _: list[float]) -> None:
+        node.connect()
+        node.take_block(b"one")
+        for height in range(3, 8):
+            now_us = (1_000 + 10 * height) * SECOND_US
+            monkeypatch.setattr(type(node.replica.clock), "now_us", lambda _, it=now_us: it)
+            watching.heads.keeper.gathering.agreed_size = partial(int, height + 1)
+            watching.look()
+        for height in range(1, 8):
+            made_s = 1_000 + 10 * height
+            watching.executed(executed(node, height, made_s + 500, made_s - backdated_s, b"one"))
+            assert watching.callers() <= callers
+        assert watching.callers() == callers
+
+    run_story(story)
+
+
+def test_a_voter_that_lacks_blocks_blames_the_leader_only_once_it_has_them_or_gets_none():
+    def alarms(*heights: int) -> list[bool]:
+        alarm = OrderAlarm(WITHIN_S)
+        return [
+            alarm.look(6 * n, LED, waiting(0), committed=it, executed=it, agreed=5)
+            for n, it in enumerate(heights)
+        ]
+
+    assert alarms(1, 2, 3, 4, 5) == [False] * 4 + [True]
+    assert alarms(1, 2, 3, 3, 3) == [False] * 4 + [True]
 
 
 def test_a_node_that_withholds_the_leaders_blocks_reports_that_and_not_a_stalled_leader(
