@@ -5,7 +5,15 @@ That history is proven to be complete. A segment is in no history, so its day's 
 
 from contextlib import aclosing
 
-from twinledger.client import Expired, Ledger, Rejected, SignedTransaction, TwinUpdate, Wait
+from twinledger.client import (
+    Expired,
+    Ledger,
+    Operation,
+    Rejected,
+    SignedTransaction,
+    TwinUpdate,
+    Wait,
+)
 from twinledger.client.internal.writing import (
     is_committed,
     read_body,
@@ -34,6 +42,9 @@ async def settled_height(ledger: Ledger, pending: Pending) -> int:
         status = await writer.relay(transaction, Wait.CERTIFIED, None)
         return (await writer.warn_after(receipt_of(status))).height
 
+    async def make_block(operation: Operation) -> None:
+        await submit(await writer.sender.sign([operation]))
+
     async def look_up() -> int | None:
         try:
             return await _look_up(ledger, pending)
@@ -52,7 +63,7 @@ async def settled_height(ledger: Ledger, pending: Pending) -> int:
         submit(pending.transaction),
         look_up=look_up,
         has_aged=lambda: ledger.now_us > pending.transaction.expires_at_us,
-        make_block=lambda operation: submit(ledger.sign(operation)),
+        make_block=make_block,
     )
 
 

@@ -1,6 +1,7 @@
 """A key that fails or is slow is never taken for a node that does."""
 
 import asyncio
+import time
 
 import pytest
 
@@ -45,6 +46,15 @@ def test_a_failing_key_is_asked_once_and_its_node_keeps_its_position():
         await nodes.close()
 
     asyncio.run(story())
+
+
+def test_a_token_is_renewed_after_the_machine_has_slept(monkeypatch: pytest.MonkeyPatch):
+    tokens = ReadTokens(Identity.generate("utility/ada"))
+    first = tokens.metadata("node", "/method")
+    assert tokens.metadata("node", "/method") is first
+    later_ns = time.time_ns() + 3_600 * 10**9
+    monkeypatch.setattr(time, "time_ns", lambda: later_ns)  # the monotonic clock stood still
+    assert tokens.metadata("node", "/method") != first
 
 
 def test_the_wait_for_a_key_makes_no_node_late(monkeypatch: pytest.MonkeyPatch):

@@ -199,7 +199,7 @@ class Nodes:
     @property
     def signing_seconds(self) -> float:
         """The time that signing tokens for these nodes has taken, which is no node's delay."""
-        return self._tokens.signing_seconds
+        return self._tokens.signing_seconds + self._tokens.pending_seconds
 
     @property
     def current(self) -> RemoteNode:
@@ -417,6 +417,7 @@ class Nodes:
     async def close(self) -> None:
         """Closes every channel permanently."""
         self._closed = True
+        self._tokens.close()
         for node in self._open.values():
             await node.close()
         self._open.clear()

@@ -51,7 +51,7 @@ class ReadStream(Generic[Request, Answer]):
         """Returns or raises what the stub's method `unary` does; `streaming` is its stream."""
         answer = None
         if not self._is_busy and self._is_rapid():
-            call = self._call or streaming()  # as in any call, signing its token is not timed
+            call = self._call or streaming()
             ends_at = time.monotonic() + seconds
             try:
                 async with asyncio.timeout(seconds):

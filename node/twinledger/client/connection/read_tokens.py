@@ -1,14 +1,17 @@
 """Creates the tokens that authenticate a client's calls, and attaches one to every call."""
 
+import asyncio
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final
 
 import grpc.aio
 
 from twinledger.client.connection.failures import NotSigned
+from twinledger.client.connection.slow_keys import LateCall, in_thread, is_slow, turn_of
 from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
@@ -47,40 +50,82 @@ class ReadTokens:
     identity: Identity | None
     chain_id: bytes = b""
     signing_seconds: float = field(default=0.0, init=False)
-    _cache: dict[tuple[str, str], tuple[float, Metadata]] = field(default_factory=dict)
+    _cache: dict[tuple[str, str], tuple[int, Metadata]] = field(default_factory=dict)
+    """The tokens by node and method, with their times."""
+    _pending: dict[tuple[str, str], "asyncio.Task[Metadata]"] = field(default_factory=dict)
+    """Those that a slow key is signing."""
+    _pending_since: float = 0.0
+
+    @property
+    def pending_seconds(self) -> float:
+        """The time of the present wait for a slow key, which `signing_seconds` lacks so far."""
+        return time.monotonic() - self._pending_since if self._pending else 0.0
 
     def learn_chain(self, chain_id: bytes) -> None:
         """Sets the chain for all later tokens."""
         self.chain_id = chain_id
         self._cache.clear()
 
-    def metadata(self, node: str, method: str) -> Metadata:
-        """Returns the gRPC metadata for a call of `method` at `node`.
+    def metadata(self, node: str, method: str) -> "Metadata | asyncio.Task[Metadata]":
+        """Returns the gRPC metadata for a call of `method` at `node`; with a slow key, its task.
 
         Raises:
             NotSigned: the key failed.
         """
-        if self.identity is None:
+        identity, key = self.identity, (node, method)
+        if identity is None:
             return ()
-        now = time.monotonic()
-        renew_at, metadata = self._cache.get((node, method), (0.0, ()))
-        if now >= renew_at:
-            metadata = ((METADATA_KEY, self._make(self.identity, node, method)), _PROTOCOL)
-            self._cache[node, method] = now + _RENEW_SECONDS, metadata
-        return metadata
+        # By the wall clock, as nodes judge it: the monotonic one stands still during a sleep.
+        issued_us, metadata = self._cache.get(key, (0, ()))
+        if 0 <= time.time_ns() // 1000 - issued_us < _RENEW_SECONDS * 1e6:
+            return metadata
+        if is_slow(identity):
+            return self._pending.get(key) or self._begin(identity, key)
+        started_at = time.monotonic()
+        try:
+            self._cache[key] = self._make(identity, *key)
+        finally:
+            self.signing_seconds += time.monotonic() - started_at
+        return self._cache[key][1]
 
-    def _make(self, identity: Identity, node: str, method: str) -> bytes:
+    def _begin(self, identity: Identity, key: tuple[str, str]) -> "asyncio.Task[Metadata]":
+        async def sign() -> Metadata:
+            chain_id = self.chain_id
+            token = await in_thread(partial(self._make, identity, *key))
+            if chain_id == self.chain_id:
+                self._cache[key] = token
+            return token[1]
+
+        def end(task: "asyncio.Task[Metadata]") -> None:
+            if len(self._pending) == 1:
+                self.signing_seconds += self.pending_seconds
+            del self._pending[key]
+            if not task.cancelled():
+                task.exception()  # the calls that still wait raise it
+
+        if not self._pending:
+            self._pending_since = time.monotonic()
+        task = self._pending[key] = asyncio.create_task(sign())
+        task.add_done_callback(end)
+        return task
+
+    def close(self) -> None:
+        """Stops waiting for a slow key."""
+        for task in self._pending.values():
+            task.cancel()
+
+    def _make(self, identity: Identity, node: str, method: str) -> tuple[int, Metadata]:
         # A client learns and checks the chain with GetConsortium, so that token names none.
         chain_id = b"" if method == BOOTSTRAP_METHOD else self.chain_id
-        now_us, started_at = time.time_ns() // 1000, time.monotonic()
         try:
-            return make_token(identity.key, identity.name, chain_id, node, method, now_us)
+            with turn_of(identity):
+                now_us = time.time_ns() // 1000
+                token = make_token(identity.key, identity.name, chain_id, node, method, now_us)
         except LedgerError as error:
             raise NotSigned(error.code, error.detail) from error
         except Exception as error:  # a program's own signer may raise anything, even its PIN
             raise NotSigned(Code.KEY_UNAVAILABLE, f"it raised {type(error).__name__}") from error
-        finally:
-            self.signing_seconds += time.monotonic() - started_at
+        return now_us, ((METADATA_KEY, token), _PROTOCOL)
 
 
 @frozen
@@ -112,6 +157,9 @@ class TokenChannel:
 
     def _with_token(self, method: str, call: Callable[..., Any]) -> Callable[..., Any]:
         def with_token(*args: Any, **kwargs: Any) -> Any:
-            return call(*args, metadata=self.tokens.metadata(self.node, method), **kwargs)
+            metadata = self.tokens.metadata(self.node, method)
+            if isinstance(metadata, tuple):
+                return call(*args, metadata=metadata, **kwargs)
+            return LateCall(metadata, lambda signed: call(*args, metadata=signed, **kwargs))
 
         return with_token

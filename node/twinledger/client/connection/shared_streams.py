@@ -30,6 +30,7 @@ from twinledger.client.connection.failures import (
     is_unread,
 )
 from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.slow_keys import started
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -184,7 +185,8 @@ class _Stream:
         final_status, tasks = FinalStatus(), list[asyncio.Task[None]]()
         try:
             # The type stubs only know the variant that takes an iterator.
-            call = final_status.of(self.node.ledger.SubmitStream())  # type: ignore[call-arg]
+            call = await started(self.node.ledger.SubmitStream())  # type: ignore[call-arg]
+            final_status.of(call)
             reader = asyncio.create_task(self._read(call))
             reader.add_done_callback(lambda _: call.cancel())
             tasks = [reader, asyncio.create_task(self._write(call))]

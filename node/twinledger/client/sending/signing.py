@@ -7,9 +7,11 @@ No draft waits for others to come.
 
 import asyncio
 import os
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Final, TypeAlias
 
+from twinledger.client.connection.slow_keys import in_thread, is_slow
 from twinledger.client.operations import Operation
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.transactions import Deliveries, SignedTransaction
@@ -141,28 +143,62 @@ def _sign(group: Sequence[Draft]) -> list[SignedTransaction]:
     return list(map(Draft.with_signatures, group, zip(*by_author, strict=True)))
 
 
+_Waiting: TypeAlias = "dict[Draft, asyncio.Future[SignedTransaction]]"
+
+
 class SigningQueue:
-    """Signs together the drafts that tasks hand in during one turn of the event loop."""
+    """Signs together the drafts that tasks hand in during one turn of the event loop.
+
+    A slow key signs in a thread. The drafts that come meanwhile wait, so that all keep their order.
+    """
 
     def __init__(self) -> None:
-        self._waiting: dict[Draft, asyncio.Future[SignedTransaction]] = {}
+        self._waiting: _Waiting = {}
+        self._slow: asyncio.Task[None] | None = None
 
     def signed(self, draft: Draft) -> "asyncio.Future[SignedTransaction]":
         """Returns the future of the signed transaction. If it is cancelled, nothing is signed."""
         loop = asyncio.get_running_loop()
-        if not self._waiting:
+        if not self._waiting and self._slow is None:
             loop.call_soon(self._sign_waiting)
         future = self._waiting[draft] = loop.create_future()
         return future
 
     def _sign_waiting(self) -> None:
+        if any(is_slow(author) for draft in self._waiting for author in draft.authors):
+            self._slow = asyncio.create_task(self._sign_slowly())
+            return
+        for group in self._take():
+            _settle(group, partial(_sign, [*group]))
+
+    async def _sign_slowly(self) -> None:
+        try:
+            while self._waiting:
+                for group in self._take():
+                    if drafts := {draft: it for draft, it in group.items() if not it.done()}:
+                        signing = in_thread(partial(_sign, [*drafts]))
+                        try:
+                            await asyncio.wait([signing])
+                        finally:
+                            signing.cancel()  # the loop is being closed, unless it is done
+                        _settle(drafts, signing.result)
+        finally:
+            self._slow = None
+
+    def _take(self) -> list[_Waiting]:
         waiting, self._waiting = self._waiting, {}
-        for group in _groups([draft for draft, future in waiting.items() if not future.done()]):
-            try:
-                transactions = _sign(group)
-            except Exception as error:  # noqa: BLE001 - a key that is kept elsewhere may fail
-                for draft in group:
-                    waiting[draft].set_exception(error)
-            else:
-                for draft, transaction in zip(group, transactions, strict=True):
-                    waiting[draft].set_result(transaction)
+        groups = _groups([draft for draft, future in waiting.items() if not future.done()])
+        return [{draft: waiting[draft] for draft in group} for group in groups]
+
+
+def _settle(group: _Waiting, signed: Callable[[], list[SignedTransaction]]) -> None:
+    try:
+        transactions = signed()
+    except Exception as error:  # noqa: BLE001 - a key that is kept elsewhere may fail
+        for future in group.values():
+            if not future.done():
+                future.set_exception(error)
+    else:
+        for future, transaction in zip(group.values(), transactions, strict=True):
+            if not future.done():
+                future.set_result(transaction)

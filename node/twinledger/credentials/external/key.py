@@ -20,6 +20,7 @@ class ExternalKey:
         public_key: The 32 public bytes.
         location: Where the key is, as its key file says.
         waited_seconds: The time that all signatures have taken so far.
+        turn: Held while it signs.
     """
 
     def __init__(self, public_key: bytes, location: str, sign: Callable[[bytes], bytes]) -> None:
@@ -27,8 +28,8 @@ class ExternalKey:
         self.public_key = public_key
         self.location = location
         self.waited_seconds = 0.0
+        self.turn = threading.RLock()
         self._sign = sign
-        self._lock = threading.Lock()
         self._failure: LedgerError | None = None
         self._failed_at = 0.0
 
@@ -41,7 +42,7 @@ class ExternalKey:
         Raises:
             LedgerError: KEY_UNAVAILABLE, KEY_UNSUITABLE, PIN_REFUSED; TOO_LARGE for ssh-agent.
         """
-        with self._lock:
+        with self.turn:
             started_at = time.monotonic()
             if self._failure and started_at - self._failed_at < PAUSE_SECONDS:
                 raise LedgerError(self._failure.code, self._failure.detail)

@@ -45,6 +45,7 @@ class Clients:
         self._current: dict[str, _Client] = {}
         self._replaced: list[_Client] = []
         self._loading = asyncio.Lock()  # a sealed key takes much memory to open
+        self._asking = asyncio.Lock()  # an agent that does not answer takes only one thread
 
     @asynccontextmanager
     async def of(self, identity: IdentityName) -> AsyncIterator[Ledger]:
@@ -100,7 +101,7 @@ class Clients:
 
     async def _open(self, name: IdentityName, stack: AsyncExitStack) -> Ledger:
         record = await self._mirror.ask(name, lambda view: view.reader)
-        async with self._loading:
+        async with self._asking if self._keys.is_external(name) else self._loading:
             identity = await asyncio.to_thread(self._keys.load, record)
         profile = self._mirror.follower.profile
         own = [it.node_id for it in profile.nodes if names.owner_of(it.node_id) == identity.member]

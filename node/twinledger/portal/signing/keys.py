@@ -1,11 +1,14 @@
 """The folder of keys, and which of them the mirror may use."""
 
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord
+from twinledger.credentials.external.reference import KeyReference
 from twinledger.credentials.identity import Identity
+from twinledger.credentials.key_files import KeyFile
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.roles import Role
@@ -59,6 +62,12 @@ class Keys:
             detail = f"{file.name} in its folder of keys: {error.strerror}"
             raise LedgerError(Code.NO_SIGNING_KEY, detail) from None
         return status.st_ino, status.st_ctime_ns, status.st_size
+
+    def is_external(self, identity: str) -> bool:
+        """Returns whether an identity's file refers to a key in an agent or a token."""
+        with suppress(LedgerError):  # `load` reports it
+            return KeyReference.of(KeyFile.read(self.file_of(identity))) is not None
+        return False
 
     def load(self, record: IdentityRecord) -> Identity:
         """Returns an identity with its key. It blocks, since a sealed file is slow to open.

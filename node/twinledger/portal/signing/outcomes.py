@@ -39,7 +39,7 @@ async def outcome_of(
 
     async def make_block(operation: Operation) -> None:
         own = await mirror.follower.ledger()
-        nudge = own.sign(operation)
+        nudge = await sender_of(own).sign([operation])
         access_log.record("signed", identity=mirror.follower.identity, transaction=nudge.id.hex())
         try:
             await sender_of(own).submit(nudge)

@@ -1,6 +1,7 @@
 import asyncio
 import json
 import sqlite3
+import threading
 from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -14,6 +15,7 @@ from twinledger.client.sending.signing import sign_transaction
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.credentials.external import pkcs11_token, ssh_agent
 from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
+from twinledger.ledger import domains
 from twinledger.mirror.reading import chain
 from twinledger.portal.access_log import AccessLog
 from twinledger.portal.signing import actions, idempotency
@@ -290,6 +292,40 @@ def test_a_key_signs_from_wherever_it_is_kept(rig, holder, request, monkeypatch)
     rig.run(rig.signer.submit(Actor(name, "ana", lambda: None), counting(twin_id)))
     rig.restart()  # its client must not outlive the agent or the token
     assert rig.read(twin_id).reported == {"count": 1}
+
+
+@pytest.mark.parametrize("stalls_at", ["listing", "token", "transaction"])
+def test_a_stalled_agent_holds_up_only_its_own_identity(rig, stalls_at, request, monkeypatch):
+    name, twin_id = f"{rig.keys.member}/stalls-at-{stalls_at}", rig.twin(count=0)
+    key = ssh_agent.choose_key(str(request.getfixturevalue("agent").add("ana")))
+    Identity(name, key).save(rig.keys.file_of(name))
+    rig.write(operations.admit_identity(name, key.public_key, Role.OPERATOR))
+    other, ask = rig.actor(), ssh_agent._ask
+    stalled, released = threading.Event(), threading.Event()
+    mark = {"listing": b"", "token": domains.READ_TOKEN, "transaction": domains.SIGN_TRANSACTION}
+
+    def stall(message):
+        if mark[stalls_at] in message:
+            stalled.set()
+            assert released.wait(60)
+        return ask(message)
+
+    async def story():
+        actor = Actor(name, "ana", lambda: None)
+        waiting = asyncio.create_task(rig.signer.submit(actor, counting(twin_id)))
+        await asyncio.to_thread(stalled.wait, 60)
+        await rig.signer.submit(other, counting(twin_id))
+        assert not waiting.done()
+        released.set()
+        await waiting
+
+    monkeypatch.setattr(ssh_agent, "_ask", stall)
+    try:
+        rig.run(story())
+    finally:
+        released.set()
+        rig.restart()
+    assert rig.read(twin_id).reported == {"count": 2}
 
 
 def test_a_receipt_from_the_mirrors_blocks_is_read_with_the_actors_rights(rig, monkeypatch):
