@@ -2,7 +2,7 @@
 
 The file lies beside the mirror's database, so a rebuild keeps it. It holds neither the key nor the
 request, only hashes, and that of the request is keyed. A key may be easy to guess, so that hash
-goes when the request's private samples are erased.
+goes when the request's private values are erased. That of its route, which has no value, stays.
 """
 
 import asyncio
@@ -30,8 +30,9 @@ BYTES_MAX: Final = 4 << 30
 _PAGE_BYTES: Final = 4096
 _FORGOTTEN_AT_ONCE: Final = 10_000
 _LISTED_AT_ONCE: Final = 1_000
-_SEGMENTS_BYTES_MAX: Final = 16 << 10
-"""No request for private samples has a longer transaction."""
+_LISTED_BYTES_MAX: Final = 16 << 20
+_HASH_BYTES: Final = 32
+_ROUTE_HASH_BYTES: Final = 16
 _SCHEMA: Final = f"""
 BEGIN;
 CREATE TABLE requests (
@@ -48,16 +49,21 @@ PRAGMA user_version = {FORMAT};
 COMMIT;
 """
 _REMOVE: Final = "DELETE FROM requests WHERE key = ?"
-_BLANK: Final = "UPDATE requests SET fingerprint = x'' WHERE rowid = ? AND signed = ?"
+_BLANK: Final = """UPDATE requests SET fingerprint = substr(fingerprint, ?1 + 1)
+    WHERE rowid = ?2 AND signed = ?3 AND length(fingerprint) >= ?1"""
 _Statement: TypeAlias = tuple[str, Sequence[object]]
 
 
 @dataclass(frozen=True, slots=True)
 class Idempotency:
-    """A caller's promise that all requests with `key` are the one whose bytes are `request`."""
+    """A caller's promise that all requests with `key` are the one whose bytes are `request`.
+
+    `route` is the part of it that has no values: all but its body.
+    """
 
     key: str
     request: bytes
+    route: bytes = b""
 
     def name(self, identity: str) -> bytes:
         """Returns the name under which it is stored. Each identity has keys of its own."""
@@ -65,8 +71,19 @@ class Idempotency:
 
     @property
     def fingerprint(self) -> bytes:
-        """A hash of the request that only somebody with the key can compute."""
-        return hmac.digest(self.key.encode(errors="surrogatepass"), self.request, "sha256")
+        """Hashes of the request and of its route that only somebody with the key can compute."""
+        return self._hash(self.request) + self._hash(b"route " + self.route)[:_ROUTE_HASH_BYTES]
+
+    def matches(self, stored: bytes) -> bool:
+        """Returns whether this may be the request of a stored fingerprint.
+
+        That of 1.1.0 lacks the hash of the route, and an erased one that of the request.
+        """
+        own = self.fingerprint
+        return stored in (own, own[:_HASH_BYTES], own[_HASH_BYTES:], b"")
+
+    def _hash(self, content: bytes) -> bytes:
+        return hmac.digest(self.key.encode(errors="surrogatepass"), content, "sha256")
 
 
 class Stored(NamedTuple):
@@ -75,6 +92,11 @@ class Stored(NamedTuple):
     fingerprint: bytes
     height: int
     transaction: SignedTransaction
+
+    @property
+    def is_erased(self) -> bool:
+        """Whether the hash of the request is destroyed, so that its body cannot be compared."""
+        return len(self.fingerprint) < _HASH_BYTES
 
 
 class Unchanged(NamedTuple):
@@ -138,16 +160,23 @@ class Store:
         await self._write((statement, (self._clock_s() - KEPT_S, _FORGOTTEN_AT_ONCE)))
 
     def next_transactions(self) -> list[tuple[int, bytes]]:
-        """Returns some short transactions with their rows. Repeated calls go round the file."""
-        query = """SELECT rowid, CASE WHEN length(fingerprint) AND length(signed) <= ?
-            THEN signed END FROM requests WHERE rowid > ? ORDER BY rowid LIMIT ?"""
-        rows = self._rows(query, _SEGMENTS_BYTES_MAX, self._listed, _LISTED_AT_ONCE)
-        self._listed = rows[-1][0] if len(rows) == _LISTED_AT_ONCE else 0
-        return [each for each in rows if each[1]]
+        """Returns some transactions with their rows. Repeated calls go round the file."""
+        query = "SELECT rowid, length(signed) FROM requests WHERE rowid > ? ORDER BY rowid LIMIT ?"
+        after = last = self._listed
+        sizes, size = self._rows(query, after, _LISTED_AT_ONCE), 0
+        for row, each in sizes:
+            if size < _LISTED_BYTES_MAX:
+                last, size = row, size + (each or 0)
+        self._listed = last if size >= _LISTED_BYTES_MAX or len(sizes) == _LISTED_AT_ONCE else 0
+        query = """SELECT rowid, signed FROM requests WHERE rowid > ? AND rowid <= ?
+            AND length(fingerprint) >= ? AND signed IS NOT NULL"""
+        return self._rows(query, after, last, _HASH_BYTES)
 
     async def destroy_fingerprints(self, transactions: Sequence[tuple[int, bytes]]) -> None:
-        """Overwrites those of some `next_transactions`. Their keys then match no request."""
-        await asyncio.gather(*(self._write((_BLANK, each)) for each in transactions))
+        """Overwrites the requests' hashes of some `next_transactions`. That of the route stays."""
+        await asyncio.gather(
+            *(self._write((_BLANK, (_HASH_BYTES, *each))) for each in transactions)
+        )
 
     async def close(self) -> None:
         """Finishes the writes that have begun, and closes the file."""

@@ -11,11 +11,13 @@ from twinledger.client.internal.connection import NoEffect
 from twinledger.client.internal.reading import approval_runs
 from twinledger.client.internal.writing import receipt_of, sender_of, settle
 from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.names import member_of
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log
 from twinledger.portal.signing.idempotency import Stored
+from twinledger.twins.content.records import find_content
 from twinledger.twins.private.bindings import find_binding
 from twinledger.twins.private.collections import first_kept_day
 from twinledger.twins.private.keys import key_range
@@ -82,11 +84,15 @@ def _in_blocks(view: View, stored: Stored) -> TransactionReceipt | None:
 
 
 def is_erased(view: View, signed: bytes) -> bool:
-    """Returns whether a request's transaction has private samples that are erased or expired."""
-    if not view.has_private_series:
-        return False
+    """Returns whether a request's transaction has private values that its member had to destroy."""
     body = transaction_pb2.SignedTransaction.FromString(signed).body
-    operations = transaction_pb2.TransactionBody.FromString(body).operations
+    transaction = transaction_pb2.TransactionBody.FromString(body)
+    operations = transaction.operations
+    for put in (it.put_content for it in operations if it.HasField("put_content")):
+        if content := find_content(view.state, put.twin_id, put.path):
+            holder = content.holder(member_of(transaction.authors[0].identity))
+            if content.erased_through > put.erased_through or (holder and not holder.since):
+                return True
     for segment in (it.commit_segment for it in operations if it.HasField("commit_segment")):
         key = key_range(segment.root)[1]  # it has one series of one owner
         if named := view.once((is_erased, key), partial(find_binding, view.state, key)):

@@ -49,6 +49,11 @@ from twinledger.portal.signing.outcomes import is_erased, outcome_of, wait_for_b
 FOLLOWING_S: Final = 5.0
 """How long `followed` waits for the mirror to store a receipt's block."""
 _TIDYING_S: Final = 5.0
+_UNCOMPARED: Final = Finding(
+    "NOT_CHECKED",
+    "This is the receipt of the first request with this Idempotency-Key, and nothing was written"
+    " now. Its private values are erased, so the two bodies could not be compared.",
+)
 
 _logger = logging.getLogger("twinledger.mirror.signing.signer")
 
@@ -223,12 +228,13 @@ class Signer:
             name = once.name(actor.identity)
             async with self._turns.setdefault(name, asyncio.Lock()):
                 if stored := self._store.find(name):
-                    if stored.fingerprint != once.fingerprint:
+                    if not once.matches(stored.fingerprint):
                         raise LedgerError(Code.IDEMPOTENCY_KEY_REUSED)
                     if isinstance(stored, Unchanged):
                         raise NothingToChange(stored.version, is_repetition=True)
                     if receipt := await outcome_of(stored, actor.identity, ledger, self._mirror):
-                        return Result(receipt, is_repetition=True)
+                        warnings = (_UNCOMPARED,) if stored.is_erased and once.request else ()
+                        return Result(receipt, warnings, is_repetition=True)
                     await self._store.remove(name)
                 return await self._act_once(actor, action, ledger, once, draft)
 
@@ -264,7 +270,7 @@ class Signer:
                 has_warned = True
 
     async def forget_erased(self) -> None:
-        """Destroys the hashes of some requests whose private samples are erased or have expired."""
+        """Destroys the hashes of some requests whose private values are erased or have expired."""
         mirror, erased = self._mirror, []
         if stored := self._store.next_transactions():
             with suppress(LedgerError):  # their turn comes again

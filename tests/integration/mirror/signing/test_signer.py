@@ -230,6 +230,36 @@ def test_a_draft_shows_the_form_in_which_an_object_is_written(rig):
     assert rig.read(twin_id).reported == {"motor": {"rpm": 2, "volts": 230}}
 
 
+@pytest.mark.parametrize("stored_bytes", [48, 32], ids=["present", "as of 1.1.0"])
+def test_an_erasure_destroys_the_hash_of_a_request_whose_repetition_still_gets_its_receipt(
+    rig, stored_bytes, monkeypatch
+):
+    monkeypatch.setattr(idempotency, "_LISTED_BYTES_MAX", 1)
+    ana, twin_id, once = rig.actor(), rig.twin(), Idempotency("1", b"PUT 4711", b"PUT")
+    action, store = setting(twin_id, "pin", 4711, readers=[]), rig.signer._store
+    first = rig.run(rig.signer.submit(ana, action, once)).receipt
+    stored = store.find(name := once.name(ana.identity))
+    rig.run(store.put(name, stored._replace(fingerprint=stored.fingerprint[:stored_bytes])))
+
+    def has_hash():
+        for _ in range(store._rows("SELECT count(*) FROM requests")[0][0] + 1):
+            rig.run(rig.signer.forget_erased())
+        files = rig.followed.folder.glob(f"{idempotency.FILE_NAME}*")
+        return any(once.fingerprint[:32] in it.read_bytes() for it in files)
+
+    assert rig.run(rig.signer.followed(first))
+    assert has_hash()
+    assert rig.run(rig.signer.submit(ana, action, once)).warnings == ()
+    rig.write(operations.erase_content(twin_id, "reported/pin"))
+    assert not has_hash()
+    again = rig.run(rig.signer.submit(ana, action, once))
+    assert (again.receipt.transaction_id, again.is_repetition) == (first.transaction_id, True)
+    assert [it.code for it in again.warnings] == ["NOT_CHECKED"]
+    if stored_bytes == 48:
+        other = rig.signer.submit(ana, action, Idempotency("1", b"POST 4711", b"POST"))
+        assert refusal(rig, other) is Code.IDEMPOTENCY_KEY_REUSED
+
+
 def test_a_private_property_stays_private_and_is_not_in_the_stored_requests(rig):
     ana, twin_id = rig.actor(), rig.twin()
     rig.run(rig.signer.submit(ana, setting(twin_id, "price", "secret-one", readers=[])))

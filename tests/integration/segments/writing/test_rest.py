@@ -51,7 +51,7 @@ def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path, monk
         assert erp.write(f"{line}s?public=true", {"value": 1})["version"]
 
         name = Idempotency("k", b"").name("utility/erp")
-        fingerprint = signers[0]._store.find(name).fingerprint
+        fingerprint = signers[0]._store.find(name).fingerprint[:32]
 
         def has_fingerprint():
             rig.run(signers[0].forget_erased())
@@ -60,8 +60,9 @@ def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path, monk
         assert has_fingerprint()
         rig.write(operations.erase_series(twin_id, ["pulse"]))
         assert not has_fingerprint()
-        again = erp.refusal(f"{line}?readers=all&keep=99y", TWO_DAYS, Idempotency_Key="k")
-        assert again[1] == "IDEMPOTENCY_KEY_REUSED"
+        again = erp.write(f"{line}?readers=all&keep=99y", TWO_DAYS, Idempotency_Key="k")
+        assert again["receipt"] == first["receipt"]
+        assert erp.refusal(line, TWO_DAYS, Idempotency_Key="k")[1] == "IDEMPOTENCY_KEY_REUSED"
 
 
 @pytest.mark.filterwarnings("ignore:Private, for")

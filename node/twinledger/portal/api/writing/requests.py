@@ -191,7 +191,8 @@ class Write:
             self._if_match,
             self.media_type,
         )
-        return Idempotency(self.key, json.dumps(head).encode() + self.raw)
+        route = json.dumps(head).encode()
+        return Idempotency(self.key, route + self.raw, route)
 
     def _header(self, name: str) -> str | None:
         texts = self.request.headers.getlist(name)
