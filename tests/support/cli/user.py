@@ -133,9 +133,9 @@ class User:
         assert process.returncode == 0, log.read_text()
 
 
-def until(holds: Callable[[], object], what: str) -> None:
+def until(holds: Callable[[], object], what: str, every_s: float = 0.1) -> None:
     """Waits until a condition holds."""
     deadline = time.monotonic() + WITHIN_S
     while not holds():
         assert time.monotonic() < deadline, f"waited in vain for: {what}"
-        time.sleep(0.1)
+        time.sleep(every_s)
