@@ -114,6 +114,9 @@ async def test_a_reader_that_the_policy_keeps_out_is_named_until_it_has_a_grant(
         assert not (await ledger.plan(grant, put)).findings
         await ledger.submit(grant)
         assert not (await ledger.plan(put)).findings
+        monkeypatch.setattr("twinledger.client.plans.consequences.readers._SECONDS_MAX", 0)
+        (note,) = (await ledger.plan(put)).findings
+        assert (note.code, note.weight) == ("READER_LEFT_OUT", "note")
 
 
 @looped

@@ -428,3 +428,12 @@ def test_a_unit_in_the_type_of_a_reading_is_not_taken_for_the_models(file, ledge
     name = file("time,temp,Read Type", f"{AT},50,Air (°F)")
     plan = ledger.imports.plan(name, twin="read-type", model=oven, column="temp")
     assert "°F" in plan.refusals[0].cause
+
+
+def test_a_plan_warns_of_an_unlikely_sample_in_any_hour_and_any_twin(file, ledger):
+    rows = (f"2025-01-{day:02}T00:00:00Z,{151 if day == 28 else 48}" for day in range(1, 29))
+    plan = ledger.imports.plan(file("time,lat", *rows), twin="wandering")
+    assert [each.code for each in plan.warnings] == ["POSITION_DOUBTFUL"]
+    rows = (f"{1970 if n == 60 else 2025}-01-02T00:00:00Z,unset-{n},1" for n in range(61))
+    plan = ledger.imports.plan(file("time,twin,flow", *rows), twin_column="twin")
+    assert [each.code for each in plan.warnings] == ["TIME_DOUBTFUL"]

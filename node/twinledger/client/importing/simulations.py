@@ -15,7 +15,8 @@ from twinledger.client.importing.delivery import operations_of, refused_position
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.route_steps import trials
 from twinledger.client.importing.sample_writes import SamplePacker, position_of
-from twinledger.client.plans.doubts import doubts
+from twinledger.client.importing.staging import Staging
+from twinledger.client.plans.doubts import UNLESS_OLD, doubts, of_samples
 from twinledger.client.plans.times import early_warning, stated_times
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
@@ -25,7 +26,6 @@ from twinledger.ledger.errors import Code, LedgerError
 
 _TRIED_MAX: Final = 50
 """So many operations of each kind are simulated."""
-_UNLESS_OLD: Final = "Unless the data is that old, a clock was not set or a unit of time is wrong."
 _DOUBTS_MAX: Final = 8
 _EXAMINED_MAX: Final = 2_000
 _RULE_ON_ROUTE: Final = (
@@ -85,13 +85,12 @@ class Simulations:
             rejection = await self._rejection(operations_of(writes)) if writes else None
             if rejection and rejection.code is not Code.RULE_TOO_COSTLY:  # that is sent in parts
                 _refuse(comparison, writes, rejection)
-        samples = [each for stretch in firsts.values() for each in stretch]
         for writes in (comparison.creations, comparison.changes):
             built = [each for each in writes if not callable(each.operation)]
             comparison.warnings += await self._doubts(built)
-        comparison.warnings += await self._doubts(samples)
+        comparison.warnings += await _doubts_of_samples(comparison.staging)
 
-    async def _doubts(self, writes: Sequence[Write | Batch]) -> list[Finding]:
+    async def _doubts(self, writes: Sequence[Write]) -> list[Finding]:
         """Returns the first few warnings about times and positions, wherever they stand."""
         doubted, early = dict[Finding, None](), list[Finding]()
         for start in range(0, len(writes), _TURN):
@@ -100,7 +99,7 @@ class Simulations:
                 doubted |= dict.fromkeys(doubts(part, self._session.time.now_us))
             if not early:
                 times = stated_times(part).items()
-                early = [*filter(None, (early_warning(*it, _UNLESS_OLD) for it in times))]
+                early = [*filter(None, (early_warning(*it, UNLESS_OLD) for it in times))]
             await asyncio.sleep(0)
         return [*islice(doubted, _DOUBTS_MAX), *early[:1]]
 
@@ -133,6 +132,19 @@ class Simulations:
             except LedgerError as error:
                 if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
                     raise
+
+
+async def _doubts_of_samples(staging: Staging) -> list[Finding]:
+    """Returns the first few warnings about positions, and one about times, for the new samples."""
+    by_subject = dict[tuple[str, str], Finding]()
+    for key, series in staging.series.items():
+        for hour in staging.spool.outgoing(series.number) if series.is_doubtful else ():
+            for each in of_samples(key, hour.times_us, hour.values):
+                is_time = each.code == Code.TIME_DOUBTFUL
+                if is_time or len(by_subject) < _DOUBTS_MAX:
+                    by_subject.setdefault((each.code, "" if is_time else series.path), each)
+            await asyncio.sleep(0)
+    return [*by_subject.values()]
 
 
 def _refuse(comparison: Comparison, writes: Sequence[Write | Batch], rejection: Rejected) -> None:

@@ -18,6 +18,7 @@ from twinledger.client.importing.findings import Problems, cause_of, value_text
 from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.routes import Route
 from twinledger.client.importing.spool import Hour, Spool
+from twinledger.client.plans.doubts import of_samples
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
 from twinledger.client.samples import are_plain, sample_of
@@ -90,6 +91,8 @@ class StagedSeries:
     name: str = ""
     fuller_names: dict[str, Affixes] = field(default_factory=dict)
     was_private: bool = False
+    is_doubtful: bool = False
+    """Whether one of its samples has an unlikely time or coordinate."""
     retentions: frozenset[int | None] = frozenset()
     """Those of its exported private samples, as in `SampleRun.keep_days`."""
     keep_days: int | None = None
@@ -345,6 +348,7 @@ class Staging:
             series.fuller_names.update(run.fuller_names)
         series.is_from_ledger |= run.is_from_ledger
         series.was_private |= run.is_private
+        series.is_doubtful = series.is_doubtful or bool(of_samples(key, run.times_us, run.values))
         if run.is_private and run.keep_days not in series.retentions:
             series.retentions |= {run.keep_days}
         if not run.is_from_ledger:

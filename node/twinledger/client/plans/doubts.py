@@ -3,12 +3,19 @@
 What is surely wrong, ``sending.guards`` refuses.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from typing import Final
 
 from twinledger.client.operations import Operation
-from twinledger.client.plans.times import EARLY_1970_US, WRONG_UNIT, stated_times
+from twinledger.client.plans.times import (
+    EARLY_1970_US,
+    WRONG_UNIT,
+    TwinKey,
+    early_warning,
+    stated_times,
+)
+from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.guards import LEAD_US_MAX, named_values, observed_us
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX
@@ -23,6 +30,7 @@ _DEGREES: Final = {
 """The names that a mirror's map reads as degrees. They may hold another notation, such as NMEA."""
 _WITH_TIMES: Final = frozenset({"timestamp_value", "list_value", "map_value"})
 _WARNINGS_MAX: Final = 8
+UNLESS_OLD: Final = "Unless the data is that old, a clock was not set or a unit of time is wrong."
 
 
 def doubts(operations: Iterable[Operation], now_us: int) -> list[Finding]:
@@ -59,6 +67,13 @@ def _of_value(name: str, value: Value) -> Iterator[Finding]:
         case "map_value":
             for entry in value.map_value.entries:
                 yield from _of_value(f"{name}/{entry.key}", entry.value)
+
+
+def of_samples(part: TwinKey, times_us: Sequence[int], values: Iterable[object]) -> list[Finding]:
+    """Returns the warnings for some samples of a file. `part` has the series' name."""
+    early = early_warning((part[0], SERIES + part[1]), times_us, UNLESS_OLD)
+    numbers = (each for each in values if isinstance(each, int | float))
+    return [*_of_numbers(part[1], numbers), *filter(None, [early])]
 
 
 @lru_cache(4096)

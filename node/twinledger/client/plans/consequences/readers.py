@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from twinledger.client.connection.session import Session
@@ -11,8 +12,9 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.access import TwinPolicy
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.inputs.findings import Finding
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import Role
@@ -22,6 +24,7 @@ from twinledger.twins.content.rights import member_of_reader
 from twinledger.twins.private.collections import is_custodian
 
 _CODE: Final = "READER_LEFT_OUT"
+_NO_POLICY: Final = (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.IDENTITY_NOT_FOUND)
 _SECONDS_MAX: Final = 2.0
 _PAUSE_SECONDS: Final = 0.05
 
@@ -47,17 +50,28 @@ async def left_out(
     if not named:
         return []
     findings, policies = list[Finding](), dict[str, TwinPolicy]()
+    unchecked = dict.fromkeys(named)
     async with best_effort(session, seconds), asyncio.timeout(_SECONDS_MAX):
         state = await PlainReads(session).consortium(None, allow_uncertified=True)
-        for twin_id, path, text in named:
+        for twin_id, path, text in [*unchecked]:
             reader, holder = Subject.parse(text), member_of_reader(text)
             if state.consortium.member(holder) is None:
                 if not path.startswith("telemetry/"):  # such a binding is rejected
                     findings.append(_gone(twin_id, holder))
-                continue
-            policy = policies[twin_id] = policies.get(twin_id) or await _policy(session, twin_id)
-            if not (policy.partial or await _admits(session, twin_id, policy, path, reader)):
-                findings.append(_kept_out(twin_id, policy, path, reader))
+            else:
+                # A twin may be new, and not every writer may read its policy.
+                with suppress_codes(*_NO_POLICY):
+                    policy = policies.get(twin_id) or await _policy(session, twin_id)
+                    policies[twin_id] = policy
+                    admits = partial(_admits, session, twin_id, policy, path, reader)
+                    if not (policy.partial or await admits()):
+                        findings.append(_kept_out(twin_id, policy, path, reader))
+            del unchecked[twin_id, path, text]
+    if unchecked:
+        twin_id, path, text = next(iter(unchecked))
+        more = f", nor for {len(unchecked) - 1:,} more readers" if len(unchecked) > 1 else ""
+        text = f"It could not be checked in time whether {text} may read {path} of {twin_id}{more}."
+        findings.append(Finding(_CODE, text, Weight.NOTE, twin=twin_id, path=path))
     return [*dict.fromkeys(findings)]
 
 
