@@ -298,6 +298,15 @@ class Manifest:
             FROM loans WHERE {OF_DAY} GROUP BY seal, root"""
         return list(map(Loan._make, self.run(query, *at)))
 
+    def foreign_parts(self, at: DayId, number: int) -> list[Omission]:
+        """Returns the parts of a segment that rest on other members' word, as if they were missing.
+
+        A segment that was taken whole from a seal has none.
+        """
+        query = f"""SELECT first_key, last_key FROM loans WHERE {OF_DAY} AND is_foreign
+            AND first_segment = ? AND (first_key > 0 OR last_key < {INT_MAX})"""
+        return [Omission(number, "", MISSING, *keys, 0) for keys in self.run(query, *at, number)]
+
     def digest(self, at: DayId, segments: int) -> bytes:
         """Returns the digest over the entries of a day's first segments."""
         query = f"SELECT number, entry FROM segments WHERE {OF_DAY} AND number <= ? ORDER BY number"

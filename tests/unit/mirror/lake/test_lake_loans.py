@@ -67,6 +67,24 @@ def test_a_blank_copy_of_a_segment_ends_no_loan(site, owner, reader):
     assert (reader.values(), reader.manifest.head.version) == ([1.0], version)
 
 
+@pytest.mark.parametrize("lacking", ["the copy", "the seal"])
+def test_the_loan_of_a_part_ends_when_its_segment_is_back(site, owner, reader, lacking):
+    root = site.record({site.a: [(T, 1.0)], site.b: [(T, 2.0)]})
+    if lacking == "the copy":
+        reader.copies[root] = without(site, root, site.a)
+        owner.seal_now()
+    else:
+        reader.copies[root] = None
+        forge(site, [Leaf(site.a, [T], [1.0], [1])], [missing(1, site.b)])
+    wait(reader)
+    version = reader.manifest.head.version
+    wait(reader)
+    assert (reader.manifest.day(site.at).is_foreign, reader.manifest.head.version) == (1, version)
+    reader.copies.clear()
+    wait(reader)
+    assert (reader.manifest.loans(site.at), reader.values()) == ([], [1.0, 2.0])
+
+
 @pytest.mark.parametrize("seal", ["blank", "no longer used"])
 def test_one_late_segment_costs_none_of_the_others(site, owner, reader, seal):
     roots = [site.record({site.a: [(T, 1.0)]}), site.record({site.b: [(T, 2.0)]})]

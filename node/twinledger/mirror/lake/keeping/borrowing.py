@@ -46,10 +46,12 @@ def disputes(seal: Seal, member: str) -> bool:
 
 def may_borrow(work: Work, at: DayId, seal: Seal) -> bool:
     """Returns whether to use a seal now. Other members' word must do only if segments are gone."""
-    query = f"""SELECT count(*), count(version), count(retry_us), max(missed_us) FROM segments
-        WHERE {OF_DAY} AND number <= ?"""
-    ((listed, tried, missing, missed_us),) = work.store.manifest.run(query, *at, seal.segments)
-    if listed < seal.segments or not missing or is_discredited(seal, work.member):
+    query = f"""SELECT count(*), count(version), count(retry_us), max(missed_us),
+        max(retry_us IS NOT NULL AND missed_us IS NULL)
+        FROM segments WHERE {OF_DAY} AND number <= ?"""
+    (counts,) = work.store.manifest.run(query, *at, seal.segments)
+    listed, tried, missing, missed_us, is_unasked = counts  # for a part that was just given back
+    if listed < seal.segments or is_unasked or not missing or is_discredited(seal, work.member):
         return False
     if work.member in seal.vouchers or missing == tried >= min(listed, CALLS_MAX):
         return True
@@ -116,10 +118,10 @@ class _Borrowing:
             store.replace([], files + self._corrections + totals)
             figures.sum_day(store, at)
             figures.apply_corrections(work, at.day, files, self._corrections)
-            note_taken(work, at, omissions)
             checked = seal.root if self._wants_all else b""
             store.manifest.set_day(at, checked_root=checked)
             loans.note(work, at, seal, whole, parts)
+            note_taken(work, at, omissions)  # it goes on asking for the segments of those parts
             if self._is_foreign and (absent := {*whole} & {*self._absent}):
                 retry_later(work, at, min(absent), work.now_us)  # its arrival ends the loan
 

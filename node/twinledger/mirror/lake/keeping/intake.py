@@ -106,7 +106,7 @@ def note_taken(work: Work, at: DayId, omissions: dict[int, list[Omission]]) -> N
             manifest.insert("omissions", (*at, *each))
         where = f"WHERE {OF_DAY} AND number = ?"
         manifest.run(f"UPDATE segments SET version = ? {where}", version, *at, number)
-        if any(each.code == MISSING for each in left_out):
+        if any(each.code == MISSING for each in left_out) or manifest.foreign_parts(at, number):
             retry_later(work, at, number, now_us)
         else:
             manifest.run(f"UPDATE segments SET retry_us = NULL {where}", *at, number)
@@ -222,7 +222,7 @@ class Intake:
         file, fault = _open(entry, call)
         omissions = [Omission.of_node(entry, fault, entry.root)]
         is_final = fault is Code.BAD_SEGMENT or is_hidden(omissions[0], batch.hidden)
-        if version and not missing and file is not None and (is_final or _has_a_leaf(file)):
+        if version and file is not None and self._ends_loan(at, number, file, missing, is_final):
             work.arrived.setdefault(at, set()).add(number)  # better than another member's seal
             work.changed.add(at)
         wanted, tables = Ranges(missing) if version else EVERYTHING, list[pa.Table]()
@@ -245,6 +245,14 @@ class Intake:
         batch.omissions[number] = omissions
         batch.has_late_bytes |= bool(version)
         return sum(each.nbytes for each in tables)
+
+    def _ends_loan(
+        self, at: DayId, number: int, file: SegmentFile, missing: list[Omission], is_final: bool
+    ) -> bool:
+        """Returns whether a copy has some of what the lake took from a seal in its place."""
+        if parts := self._manifest.foreign_parts(at, number):
+            return is_final or _has_a_leaf(file, Ranges(parts))
+        return not missing and (is_final or _has_a_leaf(file, EVERYTHING))
 
     def _omitted(self, at: DayId, batch: _Batch) -> int:
         stored: int = self._manifest.value(f"SELECT count(*) FROM omissions WHERE {OF_DAY}", *at)
@@ -328,8 +336,9 @@ def _open(entry: SegmentEntry, call: Future[bytes]) -> tuple[SegmentFile | None,
         return None, fault
 
 
-def _has_a_leaf(file: SegmentFile) -> bool:
-    return any(not leaf.blank for _, page in file.pages() if page for leaf in page.leaves)
+def _has_a_leaf(file: SegmentFile, keys: Ranges) -> bool:
+    leaves = (leaf for _, page in file.pages() if page for leaf in page.leaves)
+    return any(not leaf.blank and keys.covers(leaf.key, leaf.key) for leaf in leaves)
 
 
 def _chunks(file: SegmentFile) -> Iterator[tuple[list[Leaf], list[bytes]]]:

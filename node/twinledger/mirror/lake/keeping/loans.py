@@ -145,7 +145,8 @@ def _drop(work: Work, at: DayId, spans: Iterable[Sequence[int]]) -> None:
         hidden = set(manifest.hidden(at.collection))
         for each in (it for group in parts.values() for it in group if not is_hidden(it, hidden)):
             manifest.insert("omissions", (*at, *each))
-            retry_later(work, at, each.segment, work.now_us)
+            query = f"UPDATE segments SET missed_us = NULL, retry_us = ? WHERE {OF_DAY}"
+            manifest.run(f"{query} AND number = ?", work.now_us, *at, each.segment)
         for number in parts:  # pieces would split the refusal of a whole segment
             missing = Ranges(manifest.omissions(at, "segment = ? AND code = ?", number, MISSING))
             if not any(missing.outside(*key_range(manifest.entry(at, number).root))):
