@@ -62,13 +62,20 @@ def with_terms(story, seed):
     return story._replace(steps=sorted(story.steps + steps, key=lambda it: it[0]))
 
 
+def with_late_rule(story, seed):
+    """Returns a story whose rule comes only after some of its readings and corrections."""
+    step = random.Random(seed).choice(TICKS[:10]) + 1, "adopt", 1
+    return story._replace(steps=sorted([*story.steps, step], key=lambda it: it[0]))
+
+
 def play(box, stories, work):
     """Plays stories by their twins' ids. The mirror can `work` before and after each tick."""
     for twin_id, story in stories.items():
         box.run(op.create_twin(twin_id, model=MODEL))
         for name in ("heat", "limit") if box.is_private else ():
             box.slot(name, twin_id)
-        _change_rule(box, twin_id, story, "adopt", 1)
+        if ("adopt", 1) not in [it[1:] for it in story.steps]:
+            _change_rule(box, twin_id, story, "adopt", 1)
     box.settle()
     for tick in sorted({LAST, *(it[0] for story in stories.values() for it in story.steps)}):
         box.append(time_us=at(FIRST + tick))

@@ -97,13 +97,14 @@ class Matching:
             condition.in_total and it.lasted
         ):
             return True
-        second, since_us = (
-            condition.rule.second,
-            block_time_us(self.table.view, track.since_height),
-        )
-        if second and second.is_timed and it.to_us >= since_us + condition.duration_us:
+        if self._lasts_into_term(it):
             return True
         return not condition.silent and self._is_corrected_in_term(it) and self._is_remade(match)
+
+    def _lasts_into_term(self, it: Episode) -> bool:
+        second, since_height = self._condition.rule.second, self.track.since_height
+        due_us = block_time_us(self.table.view, since_height) + self._condition.duration_us
+        return bool(second and second.is_timed and it.to_us >= due_us)
 
     def _is_remade(self, match: Match) -> bool:
         """Returns whether a corrected episode of earlier readings has or had a part in the term."""
@@ -111,9 +112,35 @@ class Matching:
         recorded = None if match.removal else lookups.summed(within(self.recorded, *it.span))
         if recorded and recorded.height >= track.since_height:
             return True
+        if (was_news := self._was_news(it)) is not None:
+            return was_news
         if recorded and (recorded.held_us < it.held_us or recorded.score < it.score):
             return True
         return self.made_height(match) >= track.since_height
+
+    def _was_news(self, episode: Episode) -> bool | None:
+        """Returns whether it was an alarm before or after a correction in the term; None in doubt.
+
+        It was if it reached into the term, or if that correction made, lengthened or worsened it.
+        Each is compared with the readings just before it, so no later one takes the alarm away.
+        """
+        key = Matching, episode.span, episode.held_us
+        return self.track.cached(key, partial(self._search_news, episode))
+
+    def _search_news(self, episode: Episode) -> bool | None:
+        past, since_height = Past(self.table, self.track), self.track.since_height
+        with past.reading():
+            after = past.stored(*episode.span)
+            for _, before in past.undo(*episode.span, after=since_height - 1):
+                is_news = any(_is_worse(it, before) for it in after if it.may_last) or any(
+                    it.height >= since_height or self._lasts_into_term(it)
+                    for it in before
+                    if it.may_last
+                )
+                if is_news and past.is_complete:
+                    return True
+                after = before
+        return False if past.is_complete else None
 
     def is_before_rule(self, match: Match, row: Alarm) -> bool:
         """Returns whether late readings have ended a row's episode before the rule could apply."""
@@ -122,7 +149,11 @@ class Matching:
             return False
         if match.firings or it.height >= self.track.since_height or self.is_news(match, 0):
             return False
-        return not (self._has_earlier_row(it) or self._is_corrected_in_term(it))
+        if self._has_earlier_row(it):
+            return False
+        # In doubt a correction neither dismisses an alarm nor revives one.
+        is_listed = row.verdict != Verdict.UNFOUNDED
+        return not (is_listed and self._is_corrected_in_term(it) and self._was_news(it) is None)
 
     def _is_corrected_in_term(self, it: Episode) -> bool:
         height = corrections.last_height(self.table.view, self.track, *it.span)
@@ -255,3 +286,13 @@ class Matching:
     def _leads(self, it: Episode) -> bool:
         """Returns whether a fast clock has dated an episode's start."""
         return block_time_us(self.table.view, it.first_height) < it.start_us
+
+
+def _is_worse(it: Episode, earlier: list[Episode]) -> bool:
+    """Returns whether none of the earlier episodes was as long and as bad."""
+    return not any(
+        each.may_last
+        and each.to_us - each.start_us >= it.to_us - it.start_us
+        and each.score >= it.score
+        for each in within(earlier, *it.span)
+    )

@@ -13,6 +13,7 @@ from tests.support.mirror.alarm_stories import (
     minute_of,
     play,
     story_of,
+    with_late_rule,
     with_terms,
 )
 from tests.support.mirror.episodes import Watched
@@ -33,12 +34,17 @@ OTHERS = [
 def mirrors(box, tmp_path, monkeypatch):
     """Plays stories, and yields each with its alarms in four mirrors, the live one first."""
 
-    def lists(conditions, *, has_terms=False, **options):
+    def lists(conditions, *, has_terms=False, late_rules=(), **options):
         count = by_length(4, endurance(full=8, soak=32))
         seeds = range(count if box.is_private else 3 * count)  # the lake is slow to ask
         stories = {
             f"s{it}": story_of(it, conditions[it % len(conditions)], **options) for it in seeds
         }
+        if late_rules:
+            stories = {
+                f"s{it}": with_late_rule(story_of(it, conditions[it % len(conditions)]), it)
+                for it in late_rules
+            }
         if has_terms:
             stories = {name: with_terms(it, name) for name, it in stories.items()}
         play(box, stories, partial(keep_up, box, stories, set()))
@@ -117,6 +123,16 @@ def test_each_mirror_lists_the_long_episodes_and_those_that_corrections_removed(
 
 def test_mirrors_agree_on_totals_two_series_jumps_and_silences(mirrors):
     for story, (live, *others) in mirrors(OTHERS):
+        assert others == [live] * 3, story
+
+
+@pytest.mark.parametrize(
+    "seeds", [(0, 90, 465, 637), *only_full([(27, 150, 253, 257, 278, 330, 498, 634)])], ids=str
+)
+def test_mirrors_agree_on_readings_from_before_their_rule(mirrors, seeds):
+    """In these, corrections take each other back, or a late reading ends an episode before it."""
+    conditions = [*[f"{HOT} for 10m"] * 3, HOT, *OTHERS]
+    for story, (live, *others) in mirrors(conditions, late_rules=seeds):
         assert others == [live] * 3, story
 
 
