@@ -305,7 +305,8 @@ class Manifest:
         """
         query = f"""SELECT first_key, last_key FROM loans WHERE {OF_DAY} AND is_foreign
             AND first_segment = ? AND (first_key > 0 OR last_key < {INT_MAX})"""
-        return [Omission(number, "", MISSING, *keys, 0) for keys in self.run(query, *at, number)]
+        rows = self.run(query, *at, number)
+        return [Omission(number, "", MISSING, first, last, 0) for first, last in rows]
 
     def digest(self, at: DayId, segments: int) -> bytes:
         """Returns the digest over the entries of a day's first segments."""

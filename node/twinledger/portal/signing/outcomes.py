@@ -11,7 +11,7 @@ from twinledger.client.internal.connection import NoEffect
 from twinledger.client.internal.reading import approval_runs
 from twinledger.client.internal.writing import receipt_of, sender_of, settle
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.names import member_of
+from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
@@ -90,7 +90,7 @@ def is_erased(view: View, signed: bytes) -> bool:
     operations = transaction.operations
     for put in (it.put_content for it in operations if it.HasField("put_content")):
         if content := find_content(view.state, put.twin_id, put.path):
-            holder = content.holder(member_of(transaction.authors[0].identity))
+            holder = content.holder(member_of(IdentityName(transaction.authors[0].identity)))
             if content.erased_through > put.erased_through or (holder and not holder.since):
                 return True
     for segment in (it.commit_segment for it in operations if it.HasField("commit_segment")):
