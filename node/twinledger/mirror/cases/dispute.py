@@ -227,6 +227,11 @@ def _around_excursions(
             start_us = own[0].start_us
             earlier = [us for us in times_us if start_us - _REACH_US < us < start_us][-1:]
             ends_us += [*earlier, start_us - _MARGIN_US, own[-1].counted_us + _MARGIN_US]
+    # A scan skips the time of private readings that are lost, but public ones may have an alarm.
+    lost = [each for source in inputs.sources for each in source.lost]
+    for start_us, end_us in (it.span for it in alarms):
+        if any(first_us <= start_us < last_us for first_us, last_us, _ in lost):
+            ends_us += [start_us - _MARGIN_US, end_us + _MARGIN_US]
     if not ends_us:
         raise _no_excursion(scope, inputs, alarms)
     return min(ends_us), max(ends_us)
