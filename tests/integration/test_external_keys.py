@@ -22,7 +22,7 @@ from twinledger.client import operations as op
 from twinledger.client.connection import read_tokens
 from twinledger.client.connection.failures import NotAccepted
 from twinledger.connectors import Kind, Outbox, Reading
-from twinledger.credentials.external import key
+from twinledger.credentials.external import key, ssh_agent
 from twinledger.ledger.errors import Code, LedgerError
 
 # ruff: noqa: F811 - the fixtures are imported
@@ -170,6 +170,30 @@ def test_every_kind_of_call_reports_a_key_that_is_gone_and_works_once_it_is_back
 
     asyncio.run(story())
     assert not [each for each in caplog.records if each.name.startswith("twinledger.client")]
+
+
+@pytest.mark.full
+def test_an_outbox_takes_readings_while_the_agent_does_not_answer(node: SingleNode, agent: Agent):
+    file = add(node, "hal", "--ssh-agent", agent.add("hal"))
+    identity, profile = Identity.load(file), signing(node, file)
+    answer("twin", "create", "valve-2", *profile)
+
+    def reading(state: str) -> Reading:
+        return Reading("valve-2", "state", time.time_ns() // 1000, state, Kind.PROPERTY)
+
+    async def story() -> None:
+        async with Outbox("outbox", profile=profile[1], identity=identity) as outbox:
+            with agent.stalled():
+                await outbox.put([reading("closed")])
+                while identity.key.turn.acquire(blocking=False):  # until it waits for the agent
+                    identity.key.turn.release()
+                    await asyncio.sleep(0.01)
+                await outbox.put([reading("ajar")])
+            await outbox.flush()
+
+    asyncio.run(story())
+    assert "ajar" in invoke("twin", "get", "valve-2", *profile).stdout
+    assert identity.key.waited_seconds < ssh_agent.ANSWER_SECONDS
 
 
 @pytest.mark.full

@@ -2,9 +2,11 @@
 
 import os
 import shutil
+import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pkcs11
@@ -71,6 +73,15 @@ class Agent:
     def fingerprint(self, name: str) -> str:
         """Returns a key's fingerprint, as OpenSSH prints it."""
         return _run("ssh-keygen", "-l", "-f", self.folder / name).split()[1]
+
+    @contextmanager
+    def stalled(self) -> Iterator[None]:
+        """Suspends the process, which then takes requests and answers none."""
+        self._process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._process.send_signal(signal.SIGCONT)
 
     def stop(self) -> None:
         """Ends the process, if it still runs."""

@@ -75,12 +75,14 @@ class ReadTokens:
         identity, key = self.identity, (node, method)
         if identity is None:
             return ()
+        if key in self._pending:  # until its calls have started, which no later one may overtake
+            return self._pending[key]
         # By the wall clock, as nodes judge it: the monotonic one stands still during a sleep.
         issued_us, metadata = self._cache.get(key, (0, ()))
         if 0 <= time.time_ns() // 1000 - issued_us < _RENEW_SECONDS * 1e6:
             return metadata
         if is_slow(identity):
-            return self._pending.get(key) or self._begin(identity, key)
+            return self._begin(identity, key)
         started_at = time.monotonic()
         try:
             self._cache[key] = self._make(identity, *key)
