@@ -3,6 +3,7 @@
 First the untouched copy must pass. Then each mutant must fail in the scenarios or the unit tests.
 With --simulation, so many simulated seeds are run against each mutant besides, to show how well
 chance alone finds it; that is printed and decides nothing. Exit 0 when all mutants died.
+With --walk, the mutants are those of features.py instead.
 """
 
 import argparse
@@ -16,6 +17,7 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.mutants import features
 from tests.mutants.catalogue import MUTANTS, Mutant
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -41,7 +43,7 @@ for seed in range(int(sys.argv[1])):
 class Outcome:
     """What became of one mutant. `killer` is None if it lives."""
 
-    mutant: Mutant
+    mutant: Mutant | None
     killer: str | None
     seed: str | None
 
@@ -49,19 +51,25 @@ class Outcome:
 def main() -> int:
     """Run all, print a line for each, and return the exit code."""
     arguments = parse_arguments()
-    chosen = [m for m in MUTANTS if not arguments.only or m.name in arguments.only]
-    stale = [m.name for m in chosen if occurrences(m) != 1]
+    every = features.MUTANTS if arguments.walk else MUTANTS
+    places = features.occurrences if arguments.walk else occurrences
+    chosen = [m for m in every if not arguments.only or m.name in arguments.only]
+    stale = [m.name for m in chosen if places(m) != 1]
     if stale or not chosen:
         print(f"mutants: out of date or unknown: {', '.join(stale or arguments.only)}")
         return 1
-    with tempfile.TemporaryDirectory() as folder:
-        killer = first_failure(make_copy(Path(folder), None))
-    if killer is not None:
-        print(f"mutants: the untouched core fails {killer}")
+
+    def outcome_of(mutant: Mutant | None) -> Outcome:
+        if arguments.walk:
+            return Outcome(mutant, features.first_difference(mutant), None)
+        return judge(mutant, arguments.simulation if mutant else 0)
+
+    if (killer := outcome_of(None).killer) is not None:
+        print(f"mutants: the untouched copy fails {killer}")
         return 1
     with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
         outcomes = []
-        for outcome in pool.map(lambda m: judge(m, arguments.simulation), chosen):
+        for outcome in pool.map(outcome_of, chosen):
             outcomes.append(outcome)
             print(describe(outcome), flush=True)
     living = [outcome.mutant.name for outcome in outcomes if outcome.killer is None]
@@ -75,6 +83,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="how many at once")
     parser.add_argument("--only", action="append", default=[], metavar="NAME")
     parser.add_argument("--simulation", type=int, default=0, metavar="SEEDS")
+    parser.add_argument("--walk", action="store_true", help="those for the walk across features")
     return parser.parse_args()
 
 
@@ -83,7 +92,7 @@ def occurrences(mutant: Mutant) -> int:
     return (ROOT / CORE / mutant.file).read_text(encoding="utf-8").count(mutant.old)
 
 
-def judge(mutant: Mutant, seeds: int) -> Outcome:
+def judge(mutant: Mutant | None, seeds: int) -> Outcome:
     """Apply one mutant to a copy and look for the test that fails."""
     with tempfile.TemporaryDirectory() as folder:
         copy = make_copy(Path(folder), mutant)

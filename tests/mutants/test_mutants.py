@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.mutants import features
 from tests.mutants.catalogue import MUTANTS, Mutant
 from tests.mutants.run import judge, occurrences
 
@@ -16,6 +17,10 @@ FAMOUS = {
 def test_every_mutant_fits_the_core_as_it_is() -> None:
     assert [mutant.name for mutant in MUTANTS if occurrences(mutant) != 1] == []
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS) >= 25
+
+
+def test_every_mutant_for_the_walk_fits_the_product_as_it_is() -> None:
+    assert [each.name for each in features.MUTANTS if features.occurrences(each) != 1] == []
 
 
 @pytest.mark.slow
