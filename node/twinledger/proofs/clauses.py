@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.rules.deciding import entry_at
 from twinledger.twins.rules.definitions import ActionKind, Definition
 from twinledger.twins.rules.evaluating import MISSING
@@ -51,11 +52,15 @@ class Clause:
     """
 
     def __init__(self, rule: Definition) -> None:
+        """Raises PROOF_STATE for a field of another type, which a record in a file can have."""
         self.node, self.scope, second = rule.expression, rule.scope, rule.second
         self.duration_us = second.duration_us if second else 0
         self.silent = second.silent if second else ()
-        self.in_total = bool(second and second.in_total)
+        self.in_total = second.in_total if second else False
         self.alarms = [it.name for it in rule.actions if it.kind is ActionKind.RAISE]
+        are_texts = all(type(it) is str for it in (*self.silent, *self.alarms, *self.node.paths))
+        if not (are_texts and type(self.duration_us) is int and type(self.in_total) is bool):
+            raise LedgerError(Code.PROOF_STATE, "the record of its rule is malformed")
         paths = sorted({it.removeprefix("before/") for it in (*self.node.paths, *self.silent)})
         self.series = [it.removeprefix(SERIES) for it in paths if it.startswith(SERIES)]
         self.properties = [it for it in self.node.paths if not it.startswith(SERIES)]

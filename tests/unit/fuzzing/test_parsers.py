@@ -4,7 +4,6 @@ Each input depends only on its parser's name and its number. A failure names the
 Nothing here connects to an address that an input names.
 """
 
-import resource
 import socket
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -35,6 +34,7 @@ from tests.support.proofs.forgeries import forged, misshapen, signing
 from tests.support.proofs.repairs import repair_files, repairs
 from tests.support.proofs.stories import story
 from tests.unit.fuzzing import samples
+from tests.unit.fuzzing.attempts import Attempt, outcome_of
 from twinledger.client import operations
 from twinledger.client.importing.staging import Staging
 from twinledger.connectors.mqtt import payloads
@@ -54,11 +54,6 @@ from twinledger.portal.web.sso import configuration as sso
 from twinledger.portal.webhooks.settings import read_hooks
 from twinledger.proofs.verify import verify
 from twinledger.rule_text import check_rule
-
-Attempt = Callable[[Random], object]
-"""Makes an input, writes it to the parser's file, and parses it."""
-
-CPU_SECONDS_MAX, GROWTH_KIB_MAX = 5, 300 << 10
 
 
 def written(file: Path, valid: Sequence[bytes], chance: Random) -> bytes:
@@ -242,21 +237,6 @@ PARSERS: dict[str, Callable[[Path], Iterator[Attempt]]] = {
 _SLOW_TO_PREPARE = {"cases", "totals", "records", "filters", "graphs", "xlsx"}
 
 
-def outcome_of(attempt: Attempt, seed: str) -> str:
-    """Returns the code of the refusal, or "accepted"."""
-    outcome, before = "accepted", resource.getrusage(resource.RUSAGE_SELF)
-    try:
-        attempt(Random(seed))
-    except LedgerError as error:
-        if error.code is Code.INTERNAL:
-            raise
-        outcome = error.code.name
-    after = resource.getrusage(resource.RUSAGE_SELF)
-    assert after.ru_utime - before.ru_utime < CPU_SECONDS_MAX
-    assert after.ru_maxrss - before.ru_maxrss < GROWTH_KIB_MAX
-    return outcome
-
-
 @pytest.mark.parametrize(
     "name",
     [*(it for it in PARSERS if it not in _SLOW_TO_PREPARE), *only_full(sorted(_SLOW_TO_PREPARE))],
@@ -266,7 +246,7 @@ def test_a_mutated_input_is_read_or_refused_with_a_code(name: str, tmp_path: Pat
     with contextmanager(PARSERS[name])(tmp_path / "input") as attempt:
         for number in range(count):
             try:
-                outcomes[outcome_of(attempt, f"{name} {number}")] += 1
+                outcomes[outcome_of(attempt, Random(f"{name} {number}"))] += 1
             except Exception as error:
                 error.add_note(f"input {number} is in {tmp_path}")
                 raise
@@ -310,7 +290,7 @@ _OPTIONS = st.fixed_dictionaries(
 @given(_TIMES, _COLUMNS, _COLUMNS, _OPTIONS)
 def test_typed_columns_with_any_values_are_read_or_refused(t, x, y, options):
     table = pa.table({"t": t, "x": x, "y": y})
-    outcome_of(lambda _: stage(table, TableMapping.of(options)), "")
+    outcome_of(lambda _: stage(table, TableMapping.of(options)), Random(0))
 
 
 @pytest.mark.parametrize("read", [connector.load, read_hooks, sso.read, Profile.load])
