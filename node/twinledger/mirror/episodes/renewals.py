@@ -179,7 +179,8 @@ def _dated(matching: Matching, match: Match, alarm: Alarm, free_us: int) -> Alar
     anchor, known = match.anchor, (it for it in match.rows if it.state != AlarmState.PENDING)
     founded = (it for it in known if it.verdict != Verdict.UNFOUNDED)
     last = max(founded, key=attrgetter("height", "known_us"), default=None)
-    if last and not _was_a_part(last, alarm, anchor):
+    # One from before a pause keeps its date, by which it is known to be of an earlier term.
+    if last and (last.height < matching.track.since_height or not _was_a_part(last, alarm, anchor)):
         names = ("version", "height", "block_time_us", "known_us")
         alarm = alarm._replace(**{it: getattr(last, it) for it in names})
     else:

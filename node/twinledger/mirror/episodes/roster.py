@@ -291,7 +291,8 @@ class Roster:
             # Without its sources, it would not hear of their erasure.
             self.writes.append(partial(revisions.erase, track, 0, END_US))
         if old and old["end_us"] != new["end_us"]:
-            track.outdate(min(old["end_us"], new["end_us"]), END_US)
+            # Once a later term seals it, no timer wakes it for what was due before its end.
+            track.outdate(min(old["end_us"], new["end_us"], track.wake_us), END_US)
         was_lost, is_lost = ({*map(tuple, it.get("lost", ()))} for it in (old, new))
         for from_us, to_us, _, column in was_lost ^ is_lost if old else ():
             track.outdate(from_us, to_us, column)

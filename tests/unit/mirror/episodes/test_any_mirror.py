@@ -34,17 +34,14 @@ OTHERS = [
 def mirrors(box, tmp_path, monkeypatch):
     """Plays stories, and yields each with its alarms in four mirrors, the live one first."""
 
-    def lists(conditions, *, has_terms=False, late_rules=(), **options):
+    def lists(conditions, *, has_terms=False, is_late=False, seeds=(), **options):
         count = by_length(4, endurance(full=8, soak=32))
-        seeds = range(count if box.is_private else 3 * count)  # the lake is slow to ask
+        seeds = seeds or range(count if box.is_private else 3 * count)  # the lake is slow to ask
         stories = {
             f"s{it}": story_of(it, conditions[it % len(conditions)], **options) for it in seeds
         }
-        if late_rules:
-            stories = {
-                f"s{it}": with_late_rule(story_of(it, conditions[it % len(conditions)]), it)
-                for it in late_rules
-            }
+        if is_late:
+            stories = {name: with_late_rule(it, int(name[1:])) for name, it in stories.items()}
         if has_terms:
             stories = {name: with_terms(it, name) for name, it in stories.items()}
         play(box, stories, partial(keep_up, box, stories, set()))
@@ -132,7 +129,7 @@ def test_mirrors_agree_on_totals_two_series_jumps_and_silences(mirrors):
 def test_mirrors_agree_on_readings_from_before_their_rule(mirrors, seeds):
     """In these, corrections take each other back, or a late reading ends an episode before it."""
     conditions = [*[f"{HOT} for 10m"] * 3, HOT, *OTHERS]
-    for story, (live, *others) in mirrors(conditions, late_rules=seeds):
+    for story, (live, *others) in mirrors(conditions, is_late=True, seeds=seeds):
         assert others == [live] * 3, story
 
 
@@ -147,6 +144,13 @@ def test_no_mirror_lacks_an_excursion_across_new_versions_and_pauses(mirrors):
             assert all(any(a <= end and start <= b for a, b in map(span, it)) for it in every), (
                 story
             )
+
+
+@pytest.mark.full
+def test_mirrors_agree_on_silences_across_new_versions_and_pauses(mirrors):
+    """Most have a silence that time alone began, before the rule was replaced or paused."""
+    for story, (live, *others) in mirrors(OTHERS[-1:], has_terms=True, seeds=range(12)):
+        assert others == [live] * 3, story
 
 
 @pytest.mark.full
