@@ -1,12 +1,14 @@
-"""Two writers that never pause, and crashes of one node at a time among their writes."""
+"""Crashes of one node at a time, among the writes of writers that go on throughout."""
 
 import asyncio
 import random
+from collections import defaultdict
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from tests.support.cli.user import until
 from tests.support.nodes.accounts import one_leader
@@ -22,50 +24,31 @@ _WRITES_WITHOUT = 2
 class Crash:
     node: str
     led: bool
-    upgraded: bool
+    release: Program
 
 
 class Crashes:
-    """A client of 1.0.0 records the samples 1, 2, 3..., and one of this checkout increments.
+    """Kills nodes, and restarts each with the release that it had.
 
-    Each reads what it wrote with a proof. Their programs also restart the nodes, so that a node
-    comes back with the release that it had.
+    Attributes:
+        releases: A program of each node's release. The story must not use it during a crash.
+        writers: Those of `writers.py` that are at work, by the twin that they write.
     """
 
-    def __init__(self, devnet: Path, old: Program, new: Program, seed: int) -> None:
-        self.old, self.new = old, new
-        self.upgraded: set[str] = set()
-        """The nodes that run this checkout."""
+    def __init__(self, devnet: Path, first_release: Program, seed: int) -> None:
+        self.releases = defaultdict[str, Program](lambda: first_release)
+        self.writers: dict[str, Any] = {}
         self.history: list[Crash] = []
         self._devnet = devnet
-        self._writers = {"record": old, "count": new}
         self._random = random.Random(seed)
-
-    def start_writers(self) -> None:
-        for twin, writer in self._writers.items():
-            writer.call("start_load", [twin])
-        self.await_writes(1)
 
     def stop_writers(self) -> dict[str, int]:
         """Returns the number of acknowledged writes, by twin."""
-        return self._ask_writers("stop_load")
+        return {twin: writer.stop() for twin, writer in self.writers.items()}
 
     def await_writes(self, count: int) -> None:
-        before = self._ask_writers("load_progress")
-
-        def have_written() -> bool:
-            now = self._ask_writers("load_progress")
-            return all(now[twin] >= before[twin] + count for twin in now)
-
-        until(have_written, f"{count} more writes")
-
-    def _ask_writers(self, call: str) -> dict[str, int]:
-        acknowledged = {}
-        for twin, writer in self._writers.items():
-            done, errors = writer.call(call)
-            assert not errors, self.history
-            acknowledged[twin] = done.get(twin, 0)
-        return acknowledged
+        goals = [(writer, writer.acknowledged() + count) for writer in self.writers.values()]
+        until(lambda: all(it.acknowledged() >= goal for it, goal in goals), f"{count} more writes")
 
     @contextmanager
     def meanwhile(self, victim: str) -> Iterator[None]:
@@ -80,16 +63,27 @@ class Crashes:
             yield
             crashing.result()
 
-    def crash(self, victim: str, *, upgrade: bool = False) -> None:
+    def crash(self, victim: str) -> None:
+        with self.down(victim):
+            pass
+
+    @contextmanager
+    def down(self, victim: str) -> Iterator[None]:
         """Kills a node, LEADER or a FOLLOWER, and restarts it once writes go on without it."""
-        devnet = Devnet.open(self._devnet)
-        leader = asyncio.run(one_leader(devnet.layout))
-        followers = [each.name for each in devnet.layout.nodes if each.name != leader]
+        layout = Devnet.open(self._devnet).layout
+        leader = asyncio.run(one_leader(layout))
+        followers = [each.name for each in layout.nodes if each.name != leader]
         node = {LEADER: leader, FOLLOWER: self._random.choice(followers)}.get(victim, victim)
-        devnet.process(devnet.layout.node(node)).kill()
-        self.history.append(Crash(node, node == leader, node in self.upgraded))
+        self.kill(node, led=node == leader)
+        yield
         self.await_writes(_WRITES_WITHOUT)
-        if upgrade:
-            self.upgraded.add(node)
-        (self.new if node in self.upgraded else self.old).run(f"devnet restart {node} --dir D")
-        asyncio.run(one_leader(devnet.layout))
+        self.restart(node)
+        asyncio.run(one_leader(layout))
+
+    def kill(self, node: str, *, led: bool) -> None:
+        devnet = Devnet.open(self._devnet)
+        devnet.process(devnet.layout.node(node)).kill()
+        self.history.append(Crash(node, led, self.releases[node]))
+
+    def restart(self, node: str) -> None:
+        self.releases[node].run(f"devnet restart {node} --dir D")

@@ -52,3 +52,12 @@ def write_spreadsheet(file: Path, columns: dict[str, Readings]) -> None:
         for row, at in enumerate(sorted(set().union(*columns.values())), 1):
             local = at.astimezone(ZoneInfo(ZONE)).replace(tzinfo=None)
             sheet.write_row(row, 0, [local, *(each.get(at) for each in columns.values())])
+
+
+def write_logger_table(file: Path, readings: Readings) -> None:
+    """Writes a logger's export: titles, semicolons, decimal commas, local times and a footer."""
+    lines = ["Logger report", "Serial number;TL-4471", "", "#;Time;Temp"]
+    for number, (at, value) in enumerate(readings.items(), 1):
+        local = at.astimezone(ZoneInfo(ZONE))
+        lines.append(f"{number};{local:%d.%m.%Y %H:%M:%S};{str(value).replace('.', ',')}")
+    file.write_text("\r\n".join([*lines, "", "End of report", ""]))

@@ -1,257 +1,118 @@
-"""The steps of the pilot, as the companies type and click them. `test_pilot.py` has their order.
+"""The whole pilot: one ledger goes through three releases while nodes crash and writers write."""
 
-The utility sells a battery pack to the maintenance company, which runs the mirror.
-"""
-
-import json
-import re
-import sqlite3
-from contextlib import closing
-from dataclasses import dataclass, replace
+import asyncio
+from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-from playwright.sync_api import expect
-
-from tests.integration.pilot import readings
-from tests.integration.pilot.crashes import FOLLOWER, Crashes
-from tests.integration.pilot.readings import Readings, days_ago, measured
-from tests.support.cli.pages import COMMANDS, OPERATIONS, Terminal, blocks_of
+from tests.integration.pilot import release_1_0, release_1_1, release_1_2
+from tests.integration.pilot.companies import MIRROR_OPTIONS, Pilot, Release
+from tests.integration.pilot.crashes import Crashes
+from tests.integration.pilot.joining import Join, write_from_go
+from tests.integration.pilot.writers import ReleasedWriter, ThreadWriter
+from tests.support.cli.pages import terminal_in
 from tests.support.cli.user import WITHIN_S, until
-from tests.support.clients.drivers import Driver
-from tests.support.mirror.acting import browser_of, dialog, press, sign
-from tests.support.mirror.browser import LAPTOP, launched
+from tests.support.clients.drivers import running_driver
+from tests.support.mirror.browser import launched
 from tests.support.mirror.mirror_run import MirrorRun
-from tests.support.mirror.receiving import Receiving, write_webhooks
-from tests.support.mirror.signing import PASSWORD
-from tests.support.releases.programs import Program, program
-from tests.support.releases.rolling import upgrade_node
-from twinledger.devnet.control import LEADER, Devnet
-from twinledger.devnet.layout import Layout
+from tests.support.mirror.receiving import Receiving
+from tests.support.nodes.accounts import same_head
+from tests.support.releases.connector import ReleasedConnector, publish
+from tests.support.releases.programs import RELEASES, ROOT, program, unpack
+from tests.support.servers.mosquitto import Broker, Device, Mosquitto
+from twinledger.client import connect_sync
 
-PACK = "dtmi:utility:Pack;1"
-TWINS = {"utility": "pack-7", "maintenance": "lift-2", "sensors": "probe-4", "regulator": "gauge-9"}
-VISITS = {(375, 301): 98.5, (300, 151): 91.25, (150, 6): 88.0}
-"""The first and last day of the readings that are recorded together, and the pack's capacity."""
-SLIP_AT, SLIP, RIGHT = days_ago(340, 8, 20), 1925.0, 19.25
-DISPUTED_AT = days_ago(200)
-GO_WRITES = 20
-MIRROR_OPTIONS = ("--as", "maintenance/mirror", "--node", "maintenance-1")
-
-_MODEL = {
-    "@context": "dtmi:dtdl:context;3",
-    "@id": PACK,
-    "@type": "Interface",
-    "contents": [
-        {"@type": "Telemetry", "name": "temperature", "schema": "double"},
-        {"@type": "Telemetry", "name": "current", "schema": "double"},
-        {"@type": "Property", "name": "capacity", "schema": "double"},
-        {"@type": "Property", "name": "installed", "schema": "boolean"},
-    ],
-}
-_RULES = {
-    "warranty": "when current > 50 then raise overloaded(current)",
-    "watchdog": "when silent(temperature) && installed for 2s then raise unheard",
-}
+SEED = 1
 
 
 @dataclass
-class Pilot:
-    """The folder in which all companies work, and their command lines of both releases."""
+class Ending:
+    """The running consortium after the story, with its writers stopped.
 
-    folder: Path
-    old: Program
-    new: Program
-    crashes: Crashes
-
-    @property
-    def layout(self) -> Layout:
-        return Layout.load(self.folder / "D")
-
-    def type(self, lines: str) -> str:
-        """Runs commands that ask the ledger, with patience for a busy machine."""
-        return self.new.run(_patient(lines))
-
-    def answer(self, line: str) -> Any:
-        code, documents = self.new.ask(_patient(line))
-        assert code == 0, (line, documents)
-        return documents[-1]
-
-    def sql(self, query: str, *values: object) -> list[Any]:
-        with closing(sqlite3.connect(self.folder / "mirror/mirror.sqlite", WITHIN_S)) as database:
-            return database.execute(query, values).fetchall()
-
-    def await_mirror(self, height: int) -> None:
-        until(lambda: self.sql("SELECT 1 FROM mirror WHERE height >= ?", height), "the mirror")
-
-    def await_mirror_now(self) -> None:
-        self.await_mirror(self.answer("consortium show")["height"])
-
-
-def _patient(lines: str) -> str:
-    return "\n".join(f"{line} --timeout {WITHIN_S}" for line in lines.strip().splitlines())
-
-
-def temperatures_of_pack() -> Readings:
-    """Returns what the pack's series must hold in the end."""
-    return measured("pack-7", 375, 1) | {SLIP_AT: RIGHT}
-
-
-def record_earlier_blocks(release: Path, folder: Path) -> None:
-    """Founds the consortium ten months ago, and runs it again five months ago."""
-    (folder / "pack.json").write_text(json.dumps(_MODEL))
-    for number, days in enumerate([*VISITS][:-1]):
-        with program(release, folder, seconds_ago=(days[1] - 1) * 86_400) as then:
-            then.run("devnet up --nodes 4 --dir D --detach --no-mirror")
-            if number == 0:
-                then.run(_patient("model add pack.json"))
-                for member, twin in TWINS.items():
-                    then.run(_patient(f"twin create {twin} --model {PACK} --as {member}/admin"))
-                then.run(_patient("identity add maintenance/mirror --role auditor"))
-            record_readings(then, folder, days)
-            then.run("devnet down --dir D")
-
-
-def record_readings(user: Program, folder: Path, days: tuple[int, int]) -> None:
-    for member, twin in TWINS.items():
-        values = measured(twin, *days)
-        if twin == "pack-7" and SLIP_AT in values:
-            values[SLIP_AT] = SLIP
-        readings.write_csv(folder / "log.csv", values)
-        user.run(_patient(f"twin record {twin} temperature --csv log.csv --as {member}/admin"))
-    user.run(_patient(f"twin set pack-7 capacity={VISITS[days]}"))
-
-
-def work_on_the_release(pilot: Pilot) -> None:
-    with pilot.crashes.meanwhile(LEADER):
-        record_readings(pilot.old, pilot.folder, [*VISITS][-1])
-    pilot.crashes.crash(FOLLOWER)
-    pilot.await_mirror_now()
-
-
-def upgrade_nodes(pilot: Pilot) -> None:
-    """Three nodes are drained as the manual says. The second is upgraded after a crash."""
-    crashes, devnet = pilot.crashes, Devnet.open(pilot.folder / "D")
-    for number, node in enumerate(devnet.layout.nodes):
-        if number == 1:
-            crashes.crash(node.name, upgrade=True)
-            crashes.crash(LEADER)
-        else:
-            upgrade_node(crashes.old, crashes.new, devnet, node.name, ["record"])
-            crashes.upgraded.add(node.name)
-
-
-def upgraded_mirror(pilot: Pilot) -> MirrorRun:
-    """Returns the mirror of this checkout for the old one's folder. It signs for Ben."""
-    (keys := pilot.folder / "mirror/keys").mkdir(0o700)
-    pilot.new.run("mirror login add ben maintenance/ben --sign --dir mirror", PASSWORD)
-    return MirrorRun(pilot.layout, keys.parent, *MIRROR_OPTIONS, "--sign", "--keys", keys)
-
-
-def vote_for_protocol_2(pilot: Pilot) -> None:
-    pilot.type("consortium propose protocol 2")
-    with pilot.crashes.meanwhile(LEADER):
-        pilot.type("""
-            consortium vote 1 --approve --as maintenance/admin
-            consortium vote 1 --approve --as sensors/admin
-            consortium activate
-        """)
-
-
-def admit_delegate(pilot: Pilot) -> None:
-    key = "mirror/keys/maintenance.ben.key"
-    pilot.type(f"identity add maintenance/ben --role delegate --out {key} --as maintenance/admin")
-
-
-def import_spreadsheet(pilot: Pilot) -> None:
-    """The sheet has five new days and a new series. Its first two days are recorded already."""
-    columns = {"temperature": measured("pack-7", 7, 1), "current": measured("current", 5, 1)}
-    readings.write_spreadsheet(pilot.folder / "logger.xlsx", columns)
-    with pilot.crashes.meanwhile("utility-1"):
-        pilot.type(f"import logger.xlsx --twin pack-7 --zone {readings.ZONE} --yes")
-
-
-def correct_reading(pilot: Pilot) -> None:
-    with pilot.crashes.meanwhile(LEADER):
-        at = SLIP_AT.isoformat()
-        pilot.type(f"twin correct pack-7 temperature {at} {RIGHT} --reason 'decimal slip'")
-
-
-def offer_pack(pilot: Pilot) -> None:
-    for name, text in _RULES.items():
-        rule = f'rule {name} for model "{PACK}" follows the twin {text}\n'
-        (pilot.folder / f"{name}.rule").write_text(rule)
-    with pilot.crashes.meanwhile("sensors-1"):
-        pilot.type("""
-            rule add warranty.rule --accept
-            rule add watchdog.rule --accept
-            access transfer pack-7 maintenance --ask --reason 'order 4711'
-        """)
-
-
-def buy_pack(pilot: Pilot, mirror: MirrorRun) -> None:
-    """Ben approves in the inbox, while the node of his mirror crashes."""
-    pilot.await_mirror_now()
-    with launched() as chromium, browser_of(chromium, mirror, "ben", LAPTOP) as ben:
-        sale = ben.get_by_role("article").filter(has_text="Accept pack-7 from Utility")
-        expect(sale).to_contain_text("“order 4711”")
-        press(sale, "Accept…")
-        expect(dialog(ben)).to_contain_text("utility/warranty@1")
-        with pilot.crashes.meanwhile("maintenance-1"):
-            sign(ben, "Accept", "changes are made")
-        expect(sale).to_have_count(0)
-
-
-def subscribe(pilot: Pilot, receiver: Receiving) -> None:
-    webhook = {"url": receiver.url, "identity": "maintenance/ben", "events": ["alarms"], "after": 0}
-    write_webhooks(pilot.folder / "mirror/webhooks.toml", webhook)
-
-
-def use_pack(pilot: Pilot, receiver: Receiving) -> None:
-    """The buyer overloads the pack, and installs it without its thermometer."""
-    with pilot.crashes.meanwhile(LEADER):
-        pilot.type("""
-            twin record pack-7 current 62.5 --as maintenance/admin
-            twin set pack-7 installed=true --as maintenance/admin
-        """)
-        until(lambda: len(receiver.first_copies()) >= 2, "two alarms")
-
-
-def join(pilot: Pilot, terminal: Terminal) -> None:
-    """Types the page, but for its practice devnet. Four members need one more vote than three.
-
-    No node crashes meanwhile: until the newcomer's runs, it is the one of five that may be down.
+    Attributes:
+        releases: Those of 1.0.0, 1.1.0 and this checkout.
+        acknowledged: The number of each writer's writes, by twin.
     """
-    blocks = [each for each in blocks_of(OPERATIONS / "join.md") if each.language == COMMANDS]
-    practice, *commands = blocks
-    assert practice.text.startswith("twinledger devnet up")
-    two_votes = r"\g<1>2\2maintenance/admin\n\g<1>2\2sensors/admin"
-    for block in commands:
-        text = re.sub(r"(.* vote )1(.*)maintenance/admin", two_votes, block.text)
-        terminal.type([replace(block, text=text)])
-    pilot.new.run("devnet status --dir D")  # which adopts the node
-    pilot.crashes.upgraded.add("plant-1")
+
+    pilot: Pilot
+    releases: list[Release]
+    mirror: MirrorRun
+    receiver: Receiving
+    connector: ReleasedConnector
+    join: Join
+    acknowledged: dict[str, int]
 
 
-def write_from_go(pilot: Pilot, go: Driver) -> None:
-    profile, key = pilot.folder / "plant/admin.toml", pilot.folder / "plant/plant.admin.key"
-    with go.connect(profile, key, timeout_seconds=WITHIN_S) as plant:
-        for victim in ("plant-1", LEADER):
-            with pilot.crashes.meanwhile(victim):
-                for _ in range(GO_WRITES // 2):
-                    plant.call("update", twin="valve-1", increment={"cycles": 1})
+def play(stack: ExitStack, scratch: Path) -> Ending:
+    """Plays the story. All that it starts runs until the stack is closed."""
+    with launched():
+        pass  # without Chromium, skip before the story and not in its middle
+    for name in ("pilot", *RELEASES):
+        (scratch / name).mkdir()
+    folder = scratch / "pilot"
+    sources = [*(unpack(it, scratch / it) for it in ("1.0.0", "1.1.0")), ROOT]
+    go = stack.enter_context(running_driver("go"))
+    broker = stack.enter_context(Mosquitto(scratch / "broker"))
+    terminal = stack.enter_context(terminal_in(folder))  # its exit takes the devnet down
+    receiver = stack.enter_context(Receiving())
+    first, second, present = releases = [
+        Release(*(stack.enter_context(program(it, folder)) for _ in range(2))) for it in sources
+    ]
+    pilot = Pilot(folder, first.for_story, Crashes(folder / "D", first.for_nodes, SEED))
+    writers = pilot.crashes.writers
+
+    release_1_0.record_earlier_blocks(sources[0], folder)
+    release_1_0.take_snapshots_often(pilot)
+    pilot.installed.run("devnet up --dir D --detach --no-mirror")
+    with pilot.installed.mirror(f"--dir mirror {' '.join(MIRROR_OPTIONS)}"):
+        writers["record"] = ReleasedWriter(first.for_nodes, "record")
+        writers["count"] = ReleasedWriter(second.for_nodes, "count")
+        release_1_0.work(pilot)
+        pilot.upgrade_nodes(second, "record")
+
+    release_1_1.add_login(pilot)
+    with pilot.signing_mirror() as mirror:
+        release_1_1.work(pilot, mirror, receiver)
+        connector = _connect_boiler(stack, pilot, broker)
+        pilot.upgrade_nodes(present, "count")
+
+    mirror = stack.enter_context(
+        pilot.signing_mirror("--lake", folder / "lake", "--lake-every", 20)
+    )
+    release_1_2.check_released_verifier(pilot, second.for_story)
+    release_1_2.vote_for_protocol_3(pilot)
+    _record_meter(stack, pilot)
+    release_1_2.work(pilot, mirror, connector)
+    join = Join(pilot, terminal)
+    stack.callback(join.let_run)
+    join.admit()
+    join.share()
+    join.catch_up()
+    join.write_first_twin()
+    write_from_go(pilot, go)
+
+    acknowledged = pilot.crashes.stop_writers()
+    until(lambda: connector.status()["recorded"] >= acknowledged["boiler-1"], "the connector")
+    pilot.await_mirror(asyncio.run(same_head(pilot.layout)))
+    return Ending(pilot, releases, mirror, receiver, connector, join, acknowledged)
 
 
-def prove_old_capacity(pilot: Pilot) -> None:
-    """The mirror proves the block once it has replayed the history that 1.0.0 stored."""
+def _connect_boiler(stack: ExitStack, pilot: Pilot, broker: Broker) -> ReleasedConnector:
+    """Starts the installed release's connector, which is never upgraded, and a device."""
+    key, profile = release_1_2.admit_gateway(pilot), pilot.folder / "D/profile.toml"
+    connector = ReleasedConnector(pilot.installed, pilot.folder / "gateway", broker, profile, key)
+    stack.enter_context(connector)
+    device = stack.enter_context(Device(broker))
+    writer = ThreadWriter(lambda it: publish(device, "boiler-1", release_1_2.meter_time(it), it))
+    pilot.crashes.writers["boiler-1"] = writer
+    stack.callback(writer.stop)
+    return connector
 
-    def has_replayed() -> bool:
-        past = pilot.answer("mirror status --dir mirror")["past"]
-        return {each["coverage"] for each in past} == {"covered"}
 
-    until(has_replayed, "the mirror's replay")
-    with pilot.crashes.meanwhile("regulator-1"):
-        pilot.type(
-            f"twin prove pack-7 --property capacity --at {DISPUTED_AT.isoformat()}"
-            " --out capacity.proof --dir mirror --as maintenance/admin"
-        )
+def _record_meter(stack: ExitStack, pilot: Pilot) -> None:
+    profile, admin = pilot.layout.profile, pilot.layout.identity("maintenance/admin")
+    ledger = stack.enter_context(
+        connect_sync(profile=profile, identity=admin, timeout_seconds=WITHIN_S)
+    )
+    pilot.crashes.writers["meter-3"] = writer = release_1_2.private_writer(pilot, ledger)
+    stack.callback(writer.stop)

@@ -84,6 +84,11 @@ class Program:
         command = [sys.executable, "-P", "-c", source]
         subprocess.run(command, cwd=self._folder, env=self._variables, check=True, timeout=WITHIN_S)
 
+    def popen(self, command: list[str], **options: Any) -> subprocess.Popen[Any]:
+        """Starts a process in the folder. Whatever `env` says, its Python runs this release."""
+        variables = {name: text for name, text in self._variables.items() if "PYTEST" not in name}
+        return subprocess.Popen(command, **options | {"cwd": self._folder, "env": variables})
+
     @contextmanager
     def mirror(self, options: str) -> Iterator[str]:
         """Runs a mirror, and yields its address."""

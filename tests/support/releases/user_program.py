@@ -106,8 +106,10 @@ class Load:
         self.done = Counter[str]()
         self.errors = []
         self.threads = []
+        self.pause_s = 0
 
-    def start(self, steps=("count", "record", "keep_private")):
+    def start(self, steps=("count", "record", "keep_private"), pause_s=0):
+        self.pause_s = pause_s
         for step in (getattr(self, name) for name in steps):
             self.threads.append(threading.Thread(target=self.repeat, args=(step,), daemon=True))
             self.threads[-1].start()
@@ -117,7 +119,7 @@ class Load:
         try:
             with connected() as ledger:
                 ledger.submit(operations.create_twin(twin))
-                while not self.stopping.is_set():
+                while not self.stopping.wait(self.pause_s):
                     step(ledger, twin, self.done[twin] + 1)
                     self.done[twin] += 1
         except Exception as error:  # noqa: BLE001 - the test fails with it
