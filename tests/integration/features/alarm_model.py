@@ -71,6 +71,8 @@ class Term:
     corrected: list[Spell] = field(default_factory=list)
     """All that were due or possible around corrections."""
     is_over: bool = False
+    replaced: set[bool] = field(default_factory=set)
+    """The parts, by `is_private`, in which a later version of the rule has taken its place."""
 
     def follow(self, series: Series, member: str, step: int, now_us: int) -> None:
         """Takes in one step."""
@@ -85,7 +87,20 @@ class Term:
             self.kept = [
                 it for it in self.kept if not any(it.episode.meets(us, us) for us in late_us)
             ]
+        elif changed or any(it.step == step for it in series.of(member)):
+            self._loosen(is_corrected=bool(changed))
         self._lose(series, member)
+
+    def _loosen(self, *, is_corrected):
+        """Until a later version replaces it, the alarms of an ended term follow their readings."""
+        loose = [it for it in self.due if it.is_private not in self.replaced]
+        self.due = [it for it in self.due if it.is_private in self.replaced]
+        kept = [it for it in self.kept if is_corrected or it.is_private in self.replaced]
+        self.kept = kept + loose * is_corrected
+        self.possible = [
+            it._replace(is_certain=it.is_certain and it.is_private in self.replaced)
+            for it in self.possible
+        ]
 
     def _judge(self, series, member, step, now_us):
         self.due, self.possible = [], []
@@ -118,11 +133,12 @@ class Term:
                 each.is_for(member) for each in it.samples if each.terms or not it.is_private
             )
 
-        self.possible = [it for it in (*self.possible, *self.due) if is_left(it)]
+        new = [it for it in self.due if it not in self.possible]
+        self.possible = [it for it in (*self.possible, *new) if is_left(it)]
         self.due, self.kept = [*filter(is_whole, self.due)], [*filter(is_whole, self.kept)]
 
     def end(self):
-        """Its alarms keep their figures. One without an end may get any."""
+        """An alarm without an end may get any."""
         self.is_over = True
         self.due = [it for it in self.due if it.episode.end_us is not None]
 
@@ -149,6 +165,8 @@ class Alarms:
         if rule and not (bound and bound.rule == rule):
             for earlier in (it for it in self.terms if it.rule == rule):
                 earlier.due, earlier.kept = [], []  # they follow the readings again
+            for earlier in (it for it in self.terms if it.rule.name == rule.name):
+                earlier.replaced.add(bool(series.periods))
             self.terms.append(Term(rule, step))
         for term in self.terms:
             term.follow(series, self.member, step, now_us)

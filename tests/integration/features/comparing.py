@@ -240,9 +240,10 @@ class Comparison:
         if not facts["complete"]:
             self.counts["evidence in part"] += 1
             return
-        expected = _answer(pairs, rule, twin)
+        is_cut = bool(series.periods) or any(it.time_us < facts["from_us"] for it in series.samples)
+        expected = _answer(pairs, rule, twin, is_cut=is_cut)
         assert _stated(facts["figures"]) == expected, facts["figures"]
-        before = _answer([(it.time_us, it.values[0]) for it in own], rule, twin)
+        before = _answer([(it.time_us, it.values[0]) for it in own], rule, twin, is_cut=is_cut)
         if (before[0] != expected[0] and facts["before_corrections"]) or before[1] != expected[1]:
             assert _stated(facts["before_corrections"]) == before
         self.counts["excursions in evidence"] += len(expected[0])
@@ -308,11 +309,16 @@ def _stated(figures):
     return every, counted, {member: us for member, us in figures["by_custodian"].items() if us}
 
 
-def _answer(pairs, rule, twin):
-    """Returns the episodes, the starts of those that count, and each custodian's time in those."""
+def _answer(pairs, rule, twin, *, is_cut):
+    """Returns the episodes, the starts of those that count, and each custodian's time in those.
+
+    Unless the file can show that the series begins in its period, it `is_cut` before.
+    """
     every, held = model.episodes(pairs, rule.limit), Counter()
     counted = [
-        it for it in every if it.end_us is None or it.start_us == pairs[0][0] or it.lasts(rule, 0)
+        it
+        for it in every
+        if it.end_us is None or (is_cut and it.start_us == pairs[0][0]) or it.lasts(rule, 0)
     ]
     for it in counted:
         for member, from_us, to_us in twin.shares(it.start_us, it.until_us):

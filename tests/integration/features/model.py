@@ -131,6 +131,10 @@ class Rule(NamedTuple):
     limit: int
     duration_us: int
 
+    @property
+    def name(self):
+        return self.version.partition("@")[0]
+
 
 @dataclass(eq=False)
 class Twin:

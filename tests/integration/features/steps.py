@@ -14,6 +14,7 @@ from tests.integration.features.companies import LEAVER, MIRRORED, Companies
 from tests.integration.features.files import marked
 from tests.integration.features.model import CUSTODIAN, DAY_US, HOUR_US, MINUTE_US, RULED
 from tests.support.cli import commands
+from twinledger.client import Samples
 
 SERIES = {1: (RULED, "load"), 2: (RULED, "speed")}
 """The series of each version of the model."""
@@ -203,8 +204,9 @@ class Steps:
         query = f"from={from_us}&to={from_us + HOUR_US}&order=recorded&format=csv"
         status, text = self.companies.rest(member, f"/twins/{twin.id}/samples/{name}?{query}")
         assert status == 200, text
-        rows = csv.DictReader(text.decode().splitlines())
-        return [(datetime.fromisoformat(it["time"]), float(it["value"])) for it in rows]
+        rows = [*csv.DictReader(text.decode().splitlines())]
+        times = [datetime.fromisoformat(it["time"]) for it in rows]
+        return Samples(times, [float(it["value"]) for it in rows])
 
     # Models and rules.
 
