@@ -11,8 +11,8 @@ from tests.support.lengths import by_length, endurance
 from tests.support.proofs.corruptions import taken
 from tests.unit.fuzzing import proof_files, segment_files
 from tests.unit.fuzzing.attempts import outcomes_of, seconds
-from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import Code
+from twinledger.ledger.canonical import INT_MIN, decode, encode
+from twinledger.ledger.errors import Code, suppress_codes
 
 pytestmark = pytest.mark.timeout(endurance(full=300, soak=7_200) + seconds())
 
@@ -43,4 +43,14 @@ def test_a_signed_rule_with_a_field_of_another_type_is_not_proven(field: str, va
     record["tree"]["second"][field] = value
     version["value"] = encode(record)
     with refused(Code.PROOF_STATE):
+        proof_files.signed_anyway(content, file)
+
+
+@pytest.mark.slow
+def test_a_signed_twin_with_the_least_version_does_not_crash_the_verifier():
+    (file,) = (it for it, *_ in proof_files.originals()[1] if it.name == "sold")
+    content = taken(file.raw)
+    twin = content["claim"]["states"][0]["twins"][0]
+    twin["record"] = encode(decode(twin["record"]) | {"version": INT_MIN})
+    with suppress_codes(Code.PROOF_STATE):
         proof_files.signed_anyway(content, file)

@@ -81,8 +81,8 @@ def _entries(claim: ExcursionClaim, state: State) -> list[CustodyEntry]:
 
 def _unshown(records: Records, until_version: int) -> int:
     """Returns how many updates after the first state, and before a version, have no receipt."""
-    versions = range(records.states[0].twin.version + 1, until_version)
-    return len(versions) - sum(it in versions for it in {it.event.version for it in records.events})
+    first, versions = records.states[0].twin.version, {it.event.version for it in records.events}
+    return until_version - first - 1 - sum(first < it < until_version for it in versions)
 
 
 def _owners(
