@@ -89,7 +89,7 @@ class Matching:
         """Returns whether an episode without a firing is under the rule, past any dead time."""
         track, condition, it = self.track, self._condition, match.anchor
         heard = min(each.heard_height for each in (it, *within(self.recorded, *it.span)))
-        if it.to_us <= free_us or 0 < track.until_height <= heard:
+        if it.to_us <= free_us or (0 < track.until_height <= heard and not self._was_heard(it)):
             return False
         if match.removal and match.removal.height < track.since_height:
             return False
@@ -100,6 +100,14 @@ class Matching:
         if self._lasts_into_term(it):
             return True
         return not condition.silent and self._is_corrected_in_term(it) and self._is_remade(match)
+
+    def _was_heard(self, it: Episode) -> bool:
+        """Returns whether a term that has ended had a reading of an episode, if not of its ends."""
+        with self._past.reading():
+            return self._condition.has_samples and self._past.had_reading(
+                it, self.track.until_height
+            )
+        return False
 
     def _lasts_into_term(self, it: Episode) -> bool:
         second, since_height = self._condition.rule.second, self.track.since_height

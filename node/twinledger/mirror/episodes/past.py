@@ -202,6 +202,11 @@ class Past:
         until_us = max(self._held_until_us(height, *each) for each in (first, *last))
         return min(until_us, it.to_us) - first[0]
 
+    def had_reading(self, it: Episode, height: int) -> bool:
+        """Returns whether a sample within an episode was recorded before a block."""
+        wanted = [Lookup(each, *it.span, False) for each in self.track.inputs.series]
+        return any(nearest(replace(self.view, height=height - 1), wanted, 1))
+
     def _held_until_us(self, height: int, time_us: int, heard_height: int) -> int:
         """A value holds for as long as the ledger has known it."""
         now_us = block_time_us(self.view, height)

@@ -9,6 +9,7 @@ import pytest
 from tests.support.lengths import by_length, endurance, only_full
 from tests.support.mirror.alarm_stories import (
     WITHDRAWN,
+    Story,
     listed,
     minute_of,
     play,
@@ -131,6 +132,14 @@ def test_mirrors_agree_on_readings_from_before_their_rule(mirrors, seeds):
     conditions = [*[f"{HOT} for 10m"] * 3, HOT, *OTHERS]
     for story, (live, *others) in mirrors(conditions, is_late=True, seeds=seeds):
         assert others == [live] * 3, story
+
+
+def test_late_readings_around_one_from_before_a_pause_cost_a_new_mirror_no_alarm(public):
+    early, late = (39, "send", "heat", [(27, 12.0)]), (63, "send", "heat", [(7, 14.0), (40, 13.0)])
+    stories = {"s": Story(f"{HOT} for 10m", [early, (46, "disable", 1), late])}
+    play(public, stories, lambda: None)
+    public.rebuild()
+    assert [it.figures for it in listed(public, stories)["s"]] == [(7, 46, 14.0)]
 
 
 @pytest.mark.full
