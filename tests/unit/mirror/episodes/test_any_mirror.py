@@ -127,6 +127,7 @@ def test_mirrors_agree_on_totals_two_series_jumps_and_silences(mirrors):
 @pytest.mark.parametrize(
     "seeds", [(0, 90, 465, 637), *only_full([(27, 150, 253, 257, 278, 330, 498, 634)])], ids=str
 )
+@pytest.mark.parametrize("box", [False, *only_full([True])], indirect=True)
 def test_mirrors_agree_on_readings_from_before_their_rule(mirrors, seeds):
     """In these, corrections take each other back, or a late reading ends an episode before it."""
     conditions = [*[f"{HOT} for 10m"] * 3, HOT, *OTHERS]
