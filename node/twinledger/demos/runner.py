@@ -48,9 +48,7 @@ async def _play(
     async with AsyncExitStack() as cleanup:
         stage = Stage(devnet, console, cleanup, short=short)
         with stage.step(f"Each member starts its node: {', '.join(story.members)}"):
-            views = await devnet.up(PATIENCE_SECONDS)
-            if story.preview:
-                await devnet.upgrade_protocol(views, story.preview)
+            await devnet.up(PATIENCE_SECONDS)
             if explore:
                 devnet.mirror.start(devnet.layout)
                 stage.say(f"Watch it in a browser: {devnet.mirror.url()}")

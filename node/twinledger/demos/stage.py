@@ -88,14 +88,12 @@ class Story:
         members: The founders. Each runs one node; the first also runs the mirror.
         play: Plays it on running nodes.
         check_programs: Raises if a program that it needs is missing, before any node starts.
-        preview: The protocol that the members vote for first, if it needs a preview.
     """
 
     title: str
     members: tuple[str, ...]
     play: "Callable[[Stage], Awaitable[Ending]]"
     check_programs: Callable[[], object] = lambda: None
-    preview: int = 0
 
 
 def read_data(story: str, name: str) -> bytes:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, Self
 
 from twinledger.client import connect
-from twinledger.consortium.governance.protocol import STABLE_VERSION
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.devnet.failures import why_stopped
 from twinledger.devnet.following import (
     as_on_ledger,
@@ -243,7 +243,7 @@ class Devnet:
         return nodes
 
     async def upgrade_protocol(
-        self, views: Sequence[NodeView], version: int = STABLE_VERSION
+        self, views: Sequence[NodeView], version: int = NEWEST_VERSION
     ) -> list[str]:
         """Puts a newer protocol in force on a devnet that is up; returns warnings.
 

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.governance.protocol import STABLE_VERSION
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.consortium.members import Member
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
@@ -73,7 +73,7 @@ def create(
     name: str = "devnet",
     settings: Settings | None = None,
     insecure: bool = False,
-    protocol: int = STABLE_VERSION,
+    protocol: int = NEWEST_VERSION,
 ) -> Layout:
     """Creates a devnet of `node_count` members with one node each, and starts nothing.
 
@@ -151,8 +151,7 @@ def signed_genesis(
     name: str, members: Sequence[Member], admins: Sequence[Identity], protocol: int
 ) -> Genesis:
     """Returns the genesis file of a ledger that is founded now, signed by these admins."""
-    first = min(protocol, STABLE_VERSION)  # the caller brings a preview by a vote
-    genesis = Genesis.parse(build(name, time.time_ns() // 1000, members, protocol=first))
+    genesis = Genesis.parse(build(name, time.time_ns() // 1000, members, protocol=protocol))
     for admin in admins:
         genesis = genesis.signed_by(Signer(IdentityName(admin.name), admin.key))
     return genesis

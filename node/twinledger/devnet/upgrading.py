@@ -5,10 +5,15 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from twinledger.client import Ledger, connect, operations
-from twinledger.client.internal.governing import FILLER_BLOCKS, ask_readiness, fill_blocks
+from twinledger.client.internal.governing import (
+    FILLER_BLOCKS,
+    ask_readiness,
+    fill_blocks,
+    last_filler,
+)
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.proposals import Status
-from twinledger.consortium.governance.protocol import NEWEST_VERSION, STABLE_VERSION
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
@@ -46,7 +51,7 @@ async def put_in_force(layout: Layout, version: int) -> list[str]:
         return warnings
 
 
-async def vote_for_newest(admins: Sequence[Ledger], version: int = STABLE_VERSION) -> None:
+async def vote_for_newest(admins: Sequence[Ledger], version: int = NEWEST_VERSION) -> None:
     """Passes that vote with these admins, one for each member, and makes the blocks up to it.
 
     Raises:
@@ -63,8 +68,7 @@ async def vote_for_newest(admins: Sequence[Ledger], version: int = STABLE_VERSIO
     if begins - height > FILLER_BLOCKS:
         detail = f"protocol {version}, which is agreed and begins with block {begins:,}"
         raise LedgerError(Code.PROTOCOL_TOO_OLD, f"it needs {detail}")
-    # Release 1.1.0 adds rules under protocol 3 only after its first block.
-    await fill_blocks(ledger, height, begins - (version < NEWEST_VERSION), FILLER_BLOCKS)
+    await fill_blocks(ledger, height, last_filler(version, begins), FILLER_BLOCKS)
 
 
 async def _agree(admins: Sequence[Ledger], version: int, spare_blocks: int) -> int:

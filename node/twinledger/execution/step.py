@@ -184,7 +184,7 @@ def genesis_block(genesis: Genesis) -> Execution:
     """Returns the block at height 0: no transactions, and the writes of the genesis file."""
     records = genesis.writes()
     if genesis.protocol > 1:
-        records[PROTOCOL_KEY] = Protocol(genesis.protocol).encode()
+        records[PROTOCOL_KEY] = Protocol(genesis.protocol).after_block(0).encode()
     writes: dict[bytes, bytes | None] = dict(sorted(records.items()))
     tree = update(_NoPages(), None, 0, writes)
     header = BlockHeader(

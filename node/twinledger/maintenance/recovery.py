@@ -156,7 +156,7 @@ class Survivor:
             raise LedgerError(Code.NOT_CERTIFIED, f"{self.folder.node_id} holds no certificate")
         head, stores = head_of(certificate), self.stores
         with stores.chain.snapshot() as reader:
-            genesis = Genesis.parse(self.folder.genesis).body
+            genesis = Genesis.parse(self.folder.genesis).anchor
             paths = ChangePaths(stores.heads, genesis, partial(find_endorsement, reader))
             builder = Builder(ProvenSnapshot(reader), paths, certificate)
             proof = builder.bundle(builder.head_claim())

@@ -258,7 +258,7 @@ def _client_services(resources: Resources, components: Components) -> list[Servi
     chain, folder = resources.stores.chain, resources.folder
     chain_id = folder.chain_id
     paths = ChangePaths(
-        resources.stores.heads, resources.genesis.body, partial(find_endorsement, chain)
+        resources.stores.heads, resources.genesis.anchor, partial(find_endorsement, chain)
     )
     return [
         LedgerService(

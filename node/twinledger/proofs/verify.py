@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from twinledger.consortium.files.genesis import chain_id_of_body
+from twinledger.consortium.files.genesis import chain_id_of_anchor
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import WitnessSet, check_certificate, seat_of
 from twinledger.ledger.deferred import deferred
@@ -144,7 +144,7 @@ def _start(bundle: Bundle, chain_id: bytes | None, trusted: TrustState | None) -
         if trusted is not None:
             detail = "it begins at genesis, not at the head that you trust"
             raise LedgerError(Code.PROOF_NOT_ANCHORED, detail)
-        if chain_id is not None and chain_id != chain_id_of_body(anchor.genesis):
+        if chain_id is not None and chain_id != chain_id_of_anchor(anchor.genesis):
             raise LedgerError(Code.PROOF_WRONG_CHAIN, f"it is not of {chain_id.hex()}")
         return at_genesis(anchor.genesis)
     return _at_trusted(anchor, chain_id, trusted)

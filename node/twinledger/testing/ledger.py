@@ -4,7 +4,7 @@ import math
 import tempfile
 import threading
 from collections.abc import Sequence
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, suppress
+from contextlib import AbstractAsyncContextManager, ExitStack, suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -16,12 +16,11 @@ from twinledger.client import Identity, Ledger, Rejected, Role, SyncLedger, conn
 from twinledger.client.internal.connection import TEST_LEDGERS, LoopThread
 from twinledger.client.internal.writing import sender_of
 from twinledger.client.operations import withdraw
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, STABLE_VERSION
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, NEWEST_VERSION
 from twinledger.consortium.identities import find_identity
 from twinledger.consortium.members import load_consortium
 from twinledger.devnet.creation import check_members
 from twinledger.devnet.layout import DEFAULT_IDENTITY, key_path
-from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.files import platform
 from twinledger.inputs.times import microseconds
 from twinledger.ledger.canonical import Timestamp
@@ -48,7 +47,7 @@ class TestLedger:
         members: The members' names.
         protocol: The protocol version in force. Under 1, approvals, corrections and rules with
             `for` raise PROTOCOL_TOO_OLD. A rule that only reads `now` is added with a warning, and
-            only a write fires it. Version 3 is a preview, with private series.
+            only a write fires it. Private series and custody need 3.
 
     Attributes:
         members: The members that it began with.
@@ -58,7 +57,7 @@ class TestLedger:
 
     @checked
     def __init__(
-        self, members: Sequence[str] = ("utility", "maintenance"), *, protocol: int = 2
+        self, members: Sequence[str] = ("utility", "maintenance"), *, protocol: int = NEWEST_VERSION
     ) -> None:
         if not members:
             raise LedgerError(Code.CONFIG_INVALID, "a test ledger needs at least one member")
@@ -103,13 +102,6 @@ class TestLedger:
         stack.enter_context(self._thread.enter(self._nodes.running(configurations)))
         TEST_LEDGERS[self._profile.chain_id] = self._nodes.attach
         stack.callback(TEST_LEDGERS.pop, self._profile.chain_id)
-        if self._protocol > STABLE_VERSION:
-            self._thread.run(self._vote_for_preview())
-
-    async def _vote_for_preview(self) -> None:
-        async with AsyncExitStack() as stack:
-            admins = [await stack.enter_async_context(self.connect(each)) for each in self.members]
-            await vote_for_newest(admins, self._protocol)
 
     # Clients and keys.
 

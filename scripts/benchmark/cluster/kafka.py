@@ -87,7 +87,7 @@ async def _run(folder: Path, address: str, messages: int, series: int) -> None:
     )
     async with AsyncExitStack() as stack:
         stack.callback(devnet.down)
-        await devnet.upgrade_protocol(await devnet.up(), 3)
+        await devnet.up()
         layout = devnet.layout
         ledger = await stack.enter_async_context(
             connect(profile=layout.profile, identity=layout.identity())

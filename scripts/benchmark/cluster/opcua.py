@@ -78,10 +78,6 @@ def _measure(config: Path, server: NodeOpcua, seconds: int) -> str:
     return f"| {' | '.join(f'{each:,.0f}' for each in figures)} |"
 
 
-async def _up(devnet: Devnet) -> None:
-    await devnet.upgrade_protocol(await devnet.up(), 3)
-
-
 @click.command()
 @click.option(
     "--machines",
@@ -103,7 +99,7 @@ def main(machines: int, seconds: int) -> None:
         server = stack.enter_context(NodeOpcua(Path(name, "server"), machines))
         devnet = Devnet(create(Path(name, "D"), 3))
         stack.callback(devnet.down)
-        asyncio.run(_up(devnet))
+        asyncio.run(devnet.up())
         row = _measure(_write_settings(Path(name), devnet.layout, server), server, seconds)
     click.echo(
         "| values a second | waiting at the end | CPU of one, us | memory, MB | catching up, s |"

@@ -86,7 +86,7 @@ class _Mirror(ExitStack):
 
 async def _bind(devnet: Devnet, history: History) -> int:
     """Makes the series private with one real send, adds blocks, and returns the height."""
-    await devnet.upgrade_protocol(await devnet.up(), 3)
+    await devnet.up()
     layout, twin_ids = devnet.layout, [*map(_TWIN.format, range(history.series))]
     async with connect(profile=layout.profile, identity=layout.identity("plant/admin")) as ledger:
         for start in range(0, len(twin_ids), _AT_ONCE):

@@ -31,7 +31,7 @@ def record(chain: Chain, writer: Writer, twins: int, blocks: int, per_block: int
     genesis = genesis_block(chain.genesis)
     # A replay reads only the genesis from the proof.
     claim = HeadClaim(BlockProof(genesis.header_bytes, b""), b"")
-    proof = Bundle(GenesisAnchor(chain.genesis.body), (), HeadProof(b"", b""), claim).encode()
+    proof = Bundle(GenesisAnchor(chain.genesis.anchor), (), HeadProof(b"", b""), claim).encode()
     batch = [CertifiedBlock(genesis.header, (), Body((), ()), None)]
     for height in range(1, blocks + 1):
         signed = []

@@ -35,7 +35,7 @@ _PATIENCE_MS: Final = 120_000
 def measure(setting: Setting) -> Iterator[Figure]:
     """Yields the time of each page for each reader."""
     size = setting.scaled(100_000)
-    story = Story("Fleet", ("maker",), partial(fill, size), preview=3)
+    story = Story("Fleet", ("maker",), partial(fill, size))
     with played(story, setting.folder / "devnet", short=False, explore=True) as (devnet, _):
         yield from visits(devnet.mirror.wait(_PATIENCE_MS / 1_000, caught_up=True), size)
 

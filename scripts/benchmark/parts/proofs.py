@@ -146,7 +146,7 @@ def certified_builder(chain: Chain, reader: ChainReader) -> Builder:
     certificate = certify(witnesses, head, signed).encode()
     return Builder(
         view,
-        ChangePaths(NoChanges(), chain.genesis.body, partial(find_endorsement, reader)),
+        ChangePaths(NoChanges(), chain.genesis.anchor, partial(find_endorsement, reader)),
         certificate,
     )
 

@@ -22,7 +22,7 @@ from twinledger.ledger.receipt import Receipt
 from twinledger.v1.operation_pb2 import Operation
 
 _PROTOCOL: Final = getattr(protocol, "STABLE_VERSION", max(protocol.KNOWN_VERSIONS))
-"""A commit without a preview has no name for the version of new ledgers."""
+"""The version of new ledgers. A commit that is compared may have a newer one as a preview."""
 TWINS: Final = 10
 """The twins of a group, whose ids are GROUP-NUMBER."""
 _ROUNDS: Final = 1_500
@@ -46,7 +46,7 @@ def append(chain: Chain, operations: Iterable[Operation]) -> None:
 
 
 def use_newest_protocol(chain: Chain) -> None:
-    """Has the chain's only member vote for the newest protocol that is no preview."""
+    """Has the chain's only member vote for the protocol of new ledgers."""
     state = chain.stores.chain
     if (version := _PROTOCOL) > 1:
         ground = ground_of(load_consortium(state), load_protocol(state))

@@ -131,7 +131,7 @@ async def _sites(folder: Path, *, is_private: bool) -> AsyncIterator[list[_Site]
         for name in ("first", "second"):
             devnet = Devnet(create(folder / name, members=[_MEMBER], name="benchmark"))
             stack.callback(devnet.down)
-            await devnet.upgrade_protocol(await devnet.up(), 3)
+            await devnet.up()
             devnet.mirror.start(layout := devnet.layout)
             devnet.mirror.wait(_PATIENCE_SECONDS, caught_up=True)
             client = connect(

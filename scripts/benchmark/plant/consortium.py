@@ -51,7 +51,7 @@ class Consortium:
         self = cls(folder)
         with ExitStack() as stack:
             stack.callback(self.devnet.down)
-            await self.devnet.upgrade_protocol(await self.devnet.up(), 3)
+            await self.devnet.up()
             for mirror in self.mirrors.values():
                 mirror.start(self.devnet.layout)
             async with self.connect(OWNER) as ledger:

@@ -195,7 +195,7 @@ def site(tmp_path, monkeypatch):
         site = Site(devnet, tmp_path, stack)
         for node in devnet.layout.nodes:
             site.start(node.member, devnet.layout.node_folder(node))
-        asyncio.run(devnet.upgrade_protocol(asyncio.run(devnet.up()), 3))
+        asyncio.run(devnet.up())
         site.client("plant").submit(*map(operations.create_twin, READERS))
         site.client("maker").submit(operations.create_twin("clock"))
         site.record(SEALED)

@@ -9,7 +9,6 @@ from typing import Any
 
 from tests.support.nodes.accounts import WITHIN_S
 from twinledger.client import Ledger, connect
-from twinledger.consortium.governance.protocol import STABLE_VERSION
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
@@ -29,9 +28,7 @@ def new_devnet(folder: Path, nodes: int, **options: Any) -> Iterator[Devnet]:
 def running_devnet(folder: Path, nodes: int = 1, **options: Any) -> Iterator[Devnet]:
     """Creates a devnet and starts all its nodes; the options are those of `create`."""
     with new_devnet(folder, nodes, **options) as devnet:
-        views = asyncio.run(devnet.up())
-        if options.get("protocol", 0) > STABLE_VERSION:
-            asyncio.run(devnet.upgrade_protocol(views, options["protocol"]))
+        asyncio.run(devnet.up())
         yield devnet
 
 

@@ -175,5 +175,5 @@ class Ledger(Chain):
     def proving(self, certificate: Certificate | None = None) -> Proving:
         store = self.stored.store
         heads = cast("Heads", SimpleNamespace(certificate=certificate or self.certificate))
-        paths = ChangePaths(Book([], []), self.genesis.body, partial(find_endorsement, store))
+        paths = ChangePaths(Book([], []), self.genesis.anchor, partial(find_endorsement, store))
         return Proving(store, heads, paths)

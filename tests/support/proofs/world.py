@@ -408,7 +408,7 @@ class World(Chain):
         """Proofs under the newest head, or under an older one; endorsements may shorten them."""
         certificate = self.certificate(size or self.size, without=without)
         endorsements = self.endorsements if endorsed else dict[bytes, Endorsement]()
-        paths = ChangePaths(self.book, self.genesis.body, endorsements.get)
+        paths = ChangePaths(self.book, self.genesis.anchor, endorsements.get)
         return Builder(View(self), paths, certificate)
 
 

@@ -19,8 +19,6 @@ from twinledger.cli.consortium.rendering import (
 from twinledger.cli.consortium.reviewing import print_review, review_json
 from twinledger.cli.consortium.upgrading import (
     force_option,
-    is_preview,
-    preview_option,
     readiness_text,
 )
 from twinledger.cli.shell.arguments import named_numbers
@@ -57,10 +55,6 @@ from twinledger.v1 import governance_pb2
 
 _NAMESPACES = click.argument("namespaces", nargs=-1, required=True, metavar="NAMESPACE...")
 _REASON = click.option("--reason", metavar="TEXT", help="Why, for the voters. Needs protocol 2.")
-_PREVIEW = (
-    "this protocol is a preview. It cannot be taken back, and a later release may be unable to open"
-    " a ledger that has it. If this ledger may be thrown away, add --preview"
-)
 _SUGGESTED = 0
 """The height of an upgrade until one is chosen."""
 
@@ -87,15 +81,12 @@ def _change(words: str) -> Callable[[Callable[..., Change]], None]:
             connection: Connection,
             reason: str | None,
             force: bool = False,
-            preview: bool = False,
             **arguments: Any,
         ) -> None:
             group = click.get_current_context().parent
             change = build(**arguments)
             reason = read_reason(reason or "", is_required=False)
             if group and group.command is propose:
-                if is_preview(change) and not preview:
-                    raise click.UsageError(_PREVIEW)
                 _propose(change, reason, connection, force=force)
             else:
                 _show_plan(change, reason, connection)
@@ -104,7 +95,7 @@ def _change(words: str) -> Callable[[Callable[..., Change]], None]:
             # Decorators append to this list, so each command needs a copy.
             vars(run)["__click_params__"] = list(vars(build)["__click_params__"])
             if group is propose and build.__name__ == "protocol":
-                force_option(preview_option(run))
+                force_option(run)
             group.command(words.partition(" ")[0], example=example)(options(_REASON(run)))
 
     return register

@@ -22,7 +22,7 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
-from twinledger.consortium.governance.protocol import STABLE_VERSION
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.files import paths
 from twinledger.files.signed_files import (
@@ -40,10 +40,13 @@ from twinledger.ledger.transaction import Signer
 from twinledger.maintenance.joining import read_join_file
 from twinledger.proofs.wording.proposals import settings_in_words
 
-_NEW_PROTOCOL_NOTE = (
-    "Nodes, clients and verifiers of release 1.0.0 cannot use a ledger that begins with protocol 2."
-    " For them, delete the file and create it again with --protocol 1."
-)
+_OLDER_RELEASES = {
+    2: "Nodes, clients and verifiers of release 1.0.0 cannot use a ledger that begins with protocol"
+    " 2. For them, delete the file and create it again with --protocol 1.",
+    3: "Every founder, node and mirror of this ledger needs release 1.2. Clients, connectors and"
+    " verifiers may be of 1.1.0. For older ones, delete the file and create it again: with"
+    " --protocol 2 for 1.1.0, or --protocol 1 for 1.0.0.",
+}
 _EXAMPLE = """
 twinledger genesis create draft.json --name "water of Net3" utility.join.json maker.join.json
 twinledger genesis sign draft.json --key maker.admin.key --out maker.signed.json
@@ -88,10 +91,11 @@ def genesis() -> None:
 )
 @click.option(
     "--protocol",
-    type=click.IntRange(1, STABLE_VERSION),
-    default=STABLE_VERSION,
+    type=click.IntRange(1, NEWEST_VERSION),
+    default=NEWEST_VERSION,
     show_default=True,
-    help="The protocol version to begin with. Choose 1 if anybody still runs release 1.0.0.",
+    help="The protocol version to begin with. Choose 2 for nodes of release 1.1.0, and 1 if"
+    " anybody still runs 1.0.0.",
 )
 def create(
     *,
@@ -123,7 +127,7 @@ def create(
         adding = next_command(Step.ADD_FOUNDER, genesis_file=file)
         print_answer({"file": file, "name": name}, f"Began {file}. Next: {adding}")
     if protocol > 1 and not wants_json():
-        click.echo(_NEW_PROTOCOL_NOTE, err=True)
+        click.echo(_OLDER_RELEASES[protocol], err=True)
 
 
 def _create_with_founders(

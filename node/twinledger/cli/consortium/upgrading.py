@@ -14,17 +14,15 @@ from twinledger.client.internal.governing import (
     Readiness,
     ask_readiness,
     fill_blocks,
+    last_filler,
 )
-from twinledger.consortium.governance.changes import Change, ChangeProtocol
-from twinledger.consortium.governance.protocol import NEWEST_VERSION, STABLE_VERSION, Protocol
+from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.consortium.governance.protocol import Protocol
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 
 force_option: Final = click.option(
     "--force", is_flag=True, help="Go on although too few nodes are ready for the new protocol."
-)
-preview_option: Final = click.option(
-    "--preview", is_flag=True, help="Go on although the version is a preview, as 3 is."
 )
 
 
@@ -48,13 +46,12 @@ def activate(blocks: int, force: bool, connection: Connection) -> None:
     async def work(ledger: Ledger) -> tuple[Protocol, int]:
         now = await ledger.consortium(allow_uncertified=True)
         protocol, height = now.protocol or Protocol(), max(now.height, await ledger.linearize())
-        # Release 1.1.0 adds rules under protocol 3 only after its first block.
-        last = protocol.activation_height - (protocol.version <= STABLE_VERSION)
+        last = last_filler(protocol.version, protocol.activation_height)
         if height < last:
             if not force:
                 (await ask_readiness(ledger, now.consortium, protocol.version)).require_enough()
             height = await fill_blocks(ledger, height, last, blocks)
-        elif protocol.version < STABLE_VERSION:
+        elif protocol.version == 1:
             raise LedgerError(Code.PROTOCOL_TOO_OLD, "no newer one is agreed on")
         return protocol, height
 
@@ -62,11 +59,6 @@ def activate(blocks: int, force: bool, connection: Connection) -> None:
         protocol, height = connection.run_up_to_date(work)
     text = protocol_text(protocol, height)
     print_answer({"height": height, **protocol_json(protocol, height)}, text)
-
-
-def is_preview(change: Change) -> bool:
-    """Returns whether a change brings a protocol version that is not frozen yet."""
-    return isinstance(change, ChangeProtocol) and STABLE_VERSION < change.version <= NEWEST_VERSION
 
 
 def protocol_json(protocol: Protocol | None, height: int) -> dict[str, Any]:

@@ -20,7 +20,7 @@ from twinledger.cli.consortium.rendering import (
     way_back_lines,
 )
 from twinledger.cli.consortium.reviewing import print_review, review_json
-from twinledger.cli.consortium.upgrading import force_option, is_preview, readiness_text
+from twinledger.cli.consortium.upgrading import force_option, readiness_text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.asking.options import submit
@@ -49,7 +49,9 @@ from twinledger.client.internal.governing import (
 )
 from twinledger.client.internal.reading import best_effort, read_consortium
 from twinledger.consensus import NodeId
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
@@ -170,7 +172,9 @@ async def _show_proposal(ledger: Ledger, proposal: Proposal, now: ConsortiumStat
     click.echo("\n".join(meaning_of(proposal, now, now_us)))
     click.echo("\nNo vote was cast, and none can be any more.")
     if status == HEIGHT_PASSED:
-        step = Step.PROPOSE_PREVIEW if is_preview(proposal.change) else Step.PROPOSE_PROTOCOL
+        change = proposal.change
+        is_newest = isinstance(change, ChangeProtocol) and change.version == NEWEST_VERSION
+        step = Step.PROPOSE_PROTOCOL_3 if is_newest else Step.PROPOSE_PROTOCOL
         click.echo(f"To propose it with a later height: {next_command(step)}")
 
 

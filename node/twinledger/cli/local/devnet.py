@@ -23,7 +23,7 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.consortium.governance.protocol import NEWEST_VERSION, STABLE_VERSION
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.devnet.control import (
     READY_SECONDS,
     Devnet,
@@ -125,9 +125,9 @@ twinledger devnet up --members maker,operator,insurer --dir D --detach
 @click.option(
     "--protocol",
     type=click.IntRange(1, NEWEST_VERSION),
-    help="The protocol version; 1 is that of release 1.0.0, and 3 is a preview with private"
-    " series. An existing devnet is upgraded to it for good."
-    f" [default for a new devnet: {STABLE_VERSION}]",
+    help="The protocol version; 1 is that of release 1.0.0, and 2 that of 1.1.0."
+    " An existing devnet is upgraded to it for good."
+    f" [default for a new devnet: {NEWEST_VERSION}]",
 )
 @click.option("--preview", is_flag=True, hidden=True, help="The same as --protocol 2.")
 def up(
@@ -149,7 +149,7 @@ def up(
     """
     fresh = not (folder / FILE_NAME).exists()
     wanted = protocol or (2 if preview else None)
-    net = _open_or_create(folder, nodes, members, insecure, wanted or STABLE_VERSION)
+    net = _open_or_create(folder, nodes, members, insecure, wanted or NEWEST_VERSION)
     warnings = list[str]()
     was_down = all(net.process(each).pid is None for each in net.layout.nodes)
     try:
@@ -159,7 +159,7 @@ def up(
             net.stop_retired()
         if not fresh:
             _refresh(net.layout, views)
-        if wanted and (wanted > STABLE_VERSION if fresh else _needs_upgrade(views, wanted)):
+        if wanted and not fresh and _needs_upgrade(views, wanted):
             had_mirror = net.mirror.find() is not None
             with spinner("Voting for the protocol ..."):
                 warnings = asyncio.run(net.upgrade_protocol(views, wanted))

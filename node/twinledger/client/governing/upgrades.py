@@ -11,6 +11,7 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.plan import Quorums
+from twinledger.consortium.governance.protocol import MASKED_VERSION
 from twinledger.consortium.members import Consortium
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.canonical import Timestamp
@@ -100,6 +101,14 @@ async def suggest_height(ledger: Ledger, now: ConsortiumState, version: int) -> 
     votes = now.plan(ChangeProtocol(version, now.height + 2)).approvals_needed
     span_us = min(_VOTING_US, now.consortium.rules.proposal_lifetime_us) if votes > 1 else MINUTE_US
     return now.height + await recent_blocks(ledger, now.height, span_us) + votes * _SPARE_BLOCKS
+
+
+def last_filler(version: int, activation_height: int) -> int:
+    """Returns the height up to which blocks are made, so that a protocol can be used.
+
+    Release 1.1.0 adds rules under protocol 3 only after its first block.
+    """
+    return activation_height - (version < MASKED_VERSION)
 
 
 async def fill_blocks(ledger: Ledger, height: int, until: int, blocks_max: int) -> int:

@@ -15,6 +15,7 @@ from twinledger.client.governing.upgrades import FILLER_BLOCKS as FILLER_BLOCKS
 from twinledger.client.governing.upgrades import Readiness as Readiness
 from twinledger.client.governing.upgrades import ask_readiness as ask_readiness
 from twinledger.client.governing.upgrades import fill_blocks as fill_blocks
+from twinledger.client.governing.upgrades import last_filler as last_filler
 from twinledger.client.governing.upgrades import suggest_height as suggest_height
 from twinledger.client.identities import endorsement_for as endorsement_for
 from twinledger.client.node_addresses import node_faults as node_faults

@@ -1,4 +1,4 @@
-"""The genesis file, with which a chain begins. The chain id is the hash of its body.
+"""The genesis file, with which a chain begins. The chain id is the hash of its anchor.
 
 A draft begins without members and gets one from each join file. Then the members pass the file
 around and sign it, so its body must not change by a byte. It is parsed strictly: unknown, missing
@@ -6,6 +6,10 @@ and duplicate keys are refused, and every error says where in the file it is.
 
 A file's format is the protocol version with which its chain begins. So a release that would execute
 the chain by other rules refuses the file.
+
+A client executes nothing, and reads the body only for its first witnesses. So that a client of
+release 1.1.0 can, a body of format 3 is hashed and put into proofs in another form, its *anchor*:
+with format 2, behind a mark that JSON takes for white space. Any other body is its own anchor.
 """
 
 from __future__ import annotations
@@ -36,7 +40,11 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.untrusted import excerpt
 
-FORMATS: Final = (1, 2)
+_FORMATS_OF_ANCHORS: Final = (1, 2)
+_MARKED: Final = 3
+_FORMAT_3: Final = re.compile(rb'(\s*\{\s*"format"\s*:\s*)3(?=\s*,)')
+_MARK: Final = b"\t\r\t\r\t\r"
+"""White space that no editor or program puts before a file of format 2."""
 _JSON: Final = StrictJson(Code.GENESIS_INVALID)
 _NAME: Final = re.compile(r"[ -~]{1,128}")
 _FIELDS: Final = ("format", "name", "time_us", "limits", "members")
@@ -50,7 +58,7 @@ class Genesis:
         raw: The file's bytes.
         body: The signed part: the bytes without the signatures.
         signatures: The signature lines, ordered by name.
-        chain_id: The hash of the body, 32 bytes. Every transaction names it.
+        chain_id: The hash of the anchor, 32 bytes. Every transaction names it.
         time_us: The block time of height 0.
         consortium: The founding members with their nodes and admins, the limits and the rules.
         protocol: The protocol version of the first blocks.
@@ -63,6 +71,11 @@ class Genesis:
     time_us: int
     consortium: Consortium
     protocol: int
+
+    @property
+    def anchor(self) -> bytes:
+        """The body as it is hashed, and as proofs begin with it."""
+        return _anchor(self.body)
 
     @property
     def name(self) -> str:
@@ -130,7 +143,8 @@ class Genesis:
                 GENESIS_UNKNOWN_SIGNER, GENESIS_SIGNED_TWICE, GENESIS_ALTERED.
         """
         file = SignedFile.parse(raw, Code.GENESIS_INVALID)
-        genesis = cls(raw, file.body, file.lines, chain_id(raw), *read_genesis(file.body))
+        content = read_genesis(_anchor(file.body))
+        genesis = cls(raw, file.body, file.lines, chain_id(raw), *content)
         genesis._check_signatures()
         return genesis
 
@@ -150,12 +164,17 @@ class Genesis:
 
 def chain_id(raw: bytes) -> bytes:
     """Returns the id of the chain that begins with this genesis file, signed or not."""
-    return chain_id_of_body(SignedFile.parse(raw, Code.GENESIS_INVALID).body)
+    return chain_id_of_anchor(_anchor(SignedFile.parse(raw, Code.GENESIS_INVALID).body))
 
 
-def chain_id_of_body(body: bytes) -> bytes:
-    """Returns the chain id for a genesis body, which is the file without its signatures."""
-    return domains.domain_hash(domains.GENESIS, body)
+def chain_id_of_anchor(anchor: bytes) -> bytes:
+    """Returns the id of the chain whose proofs begin with this anchor."""
+    return domains.domain_hash(domains.GENESIS, anchor)
+
+
+def _anchor(body: bytes) -> bytes:
+    start = _FORMAT_3.match(body)
+    return _MARK + start[1] + b"2" + body[start.end() :] if start else body
 
 
 def signed_bytes(chain: bytes) -> bytes:
@@ -212,7 +231,7 @@ def begin_draft(
         LedgerError: GENESIS_INVALID for an invalid name, limit or rule.
     """
     raw = _draft_body(name, time_us, (), limits, rules, protocol)
-    _read_draft(raw)
+    _read_draft(_anchor(raw))
     return raw
 
 
@@ -225,37 +244,41 @@ def add_member(raw: bytes, join: JoinFile) -> bytes:
     file = SignedFile.parse(raw, Code.GENESIS_INVALID)
     if file.lines:
         raise LedgerError(Code.GENESIS_SEALED, ", ".join(line.name for line in file.lines))
-    time_us, consortium, protocol = _read_draft(file.body)
+    time_us, consortium, protocol = _read_draft(_anchor(file.body))
     members = sorted((*consortium.members, join.member), key=lambda member: member.name)
     raw = build(consortium.name, time_us, members, consortium.limits, consortium.rules, protocol)
     return Genesis.parse(raw).raw
 
 
-def read_genesis(body: bytes) -> tuple[int, Consortium, int]:
-    """Parses a genesis body and returns its time, its consortium and its protocol version.
+def read_genesis(anchor: bytes) -> tuple[int, Consortium, int]:
+    """Parses an anchor and returns its time, its consortium and its protocol version.
 
     Raises:
         LedgerError: GENESIS_INVALID; GENESIS_DOUBLED if members share a name, an id or a key.
     """
-    time_us, consortium, protocol = _read_draft(body)
+    time_us, consortium, protocol = _read_draft(anchor)
     _JSON.items(list(consortium.members), "members")
     return time_us, consortium, protocol
 
 
-def _read_draft(body: bytes) -> tuple[int, Consortium, int]:
-    """Parses a genesis body like ``read_genesis``, but allows it to have no members yet.
+def _read_draft(anchor: bytes) -> tuple[int, Consortium, int]:
+    """Parses an anchor like ``read_genesis``, but allows it to have no members yet.
 
     Raises:
         LedgerError: GENESIS_INVALID, GENESIS_DOUBLED.
     """
-    top = _JSON.fields(_JSON.load(body), "the file", _FIELDS, ("rules",))
+    top = _JSON.fields(_JSON.load(anchor), "the file", _FIELDS, ("rules",))
     protocol = _JSON.whole(top["format"], "format", 0, INT_MAX)
-    if protocol not in FORMATS:
-        raise _JSON.refusal(f"format {protocol} is unknown, this version reads 1 and 2")
+    if protocol == _MARKED:
+        raise _JSON.refusal("format 3 must be the first key of a file")
+    if protocol not in _FORMATS_OF_ANCHORS:
+        raise _JSON.refusal(f"format {protocol} is unknown, this version reads 1 to 3")
+    if protocol > 1 and anchor.startswith(_MARK):
+        protocol = _MARKED
     time_us = _JSON.whole(top["time_us"], "time_us", 0, INT_MAX)
     name = _JSON.text(top["name"], "name", _NAME, "1 to 128 printable ASCII characters")
     limits = _limits(top["limits"])
-    if not body.endswith(b"\n"):
+    if not anchor.endswith(b"\n"):
         raise _JSON.refusal("what is signed does not end in a newline")
     rules = Rules(**_JSON.numbers(top.get("rules", {}), "rules", RULE_RANGES))
     return time_us, Consortium(name, _members(top["members"]), limits, rules=rules), protocol

@@ -4,8 +4,8 @@ The genesis file says which version is in force at first. A node that does not k
 before that version's first block, which it would execute by different rules than the other nodes.
 
 A client of release 1.1.0 gives a rule the second edition only if it proves that exactly version 2
-is in force. So the first block of version 3 writes a leaf that no vote can make: `version` 2, with
-`before` 3. That release reads it as version 2, and later ones as version 3.
+is in force. So the first block of version 3, or a genesis of it, writes a leaf that no vote can
+make: `version` 2, with `before` 3. That release reads it as version 2, and later ones as version 3.
 """
 
 from __future__ import annotations
@@ -23,12 +23,11 @@ PROTOCOL_KEY: Final = b"protocol"
 KNOWN_VERSIONS: Final = frozenset({1, 2, 3})
 """The protocol versions that this program implements."""
 NEWEST_VERSION: Final = max(KNOWN_VERSIONS)
-"""The version that this program's clients say they understand."""
-STABLE_VERSION: Final = 2
-"""The version with which a new ledger begins. Later ones are previews, which only a vote brings."""
+"""The version with which a new ledger begins, and which this program's clients say they know."""
+MASKED_VERSION: Final = 3
+"""The version whose leaf release 1.1.0 reads as version 2."""
 
 _FORM: Final = MapForm(activation_height=int, before=int, version=int)
-_MASKED: Final = 3
 
 
 @frozen
@@ -77,14 +76,14 @@ class Protocol:
 
     def after_block(self, height: int) -> Protocol:
         """Returns the leaf at the end of a block."""
-        if self.before < _MASKED == self.at(height):
-            return Protocol(_MASKED, self.activation_height, _MASKED)
+        if self.before < MASKED_VERSION == self.at(height):
+            return Protocol(MASKED_VERSION, self.activation_height, MASKED_VERSION)
         return self
 
     @property
     def reads_as_2(self) -> bool:
         """Whether version 3 is in force, and release 1.1.0 takes it for version 2."""
-        return self.before == self.version == _MASKED
+        return self.before == self.version == MASKED_VERSION
 
     def encode(self) -> bytes:
         """Returns the canonical leaf."""

@@ -92,7 +92,7 @@ async def play(stage: Stage) -> Ending:
     )
 
 
-STORY: Final = Story("Cold chain: who had it when it got warm?", MEMBERS, play, preview=3)
+STORY: Final = Story("Cold chain: who had it when it got warm?", MEMBERS, play)
 
 
 async def register(maker: Ledger, boxes: Sequence[str]) -> None:

@@ -183,4 +183,4 @@ def _files_with(stage: Stage, text: str) -> int:
     return count
 
 
-STORY: Final = Story("Patient: who may see this pulse, and for how long?", MEMBERS, play, preview=3)
+STORY: Final = Story("Patient: who may see this pulse, and for how long?", MEMBERS, play)

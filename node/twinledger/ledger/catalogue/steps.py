@@ -33,7 +33,7 @@ class Step(Enum):
 
     START_DEVNET = "devnet up --dir DEVNET"
     UPGRADE_DEVNET = "devnet up --protocol 2 --detach --dir DEVNET"
-    PREVIEW_ON_DEVNET = "devnet up --protocol 3 --detach --dir DEVNET"
+    UPGRADE_DEVNET_TO_3 = "devnet up --protocol 3 --detach --dir DEVNET"
     RESTART_DEVNET_NODE = "devnet restart NODE --dir DEVNET"
     ADD_TO_DEVNET = "devnet add NODE_FOLDER --dir DEVNET"
 
@@ -106,7 +106,7 @@ class Step(Enum):
     GRANT_NAMESPACE = "consortium propose grant-namespace NAMESPACE MEMBER --profile PROFILE"
     PROPOSE_RULES = "consortium propose rules SETTINGS --profile PROFILE"
     PROPOSE_PROTOCOL = "consortium propose protocol 2 --profile PROFILE"
-    PROPOSE_PREVIEW = "consortium propose protocol 3 --preview --profile PROFILE"
+    PROPOSE_PROTOCOL_3 = "consortium propose protocol 3 --profile PROFILE"
     PROPOSE_ALLOWANCE = "consortium propose allowance SIZE --profile PROFILE"
     ACTIVATE_PROTOCOL = "consortium activate --profile PROFILE"
     LIST_EVIDENCE = "consortium evidence list --profile PROFILE"

@@ -110,10 +110,10 @@ TRANSACTION: dict[Code, Entry] = {
             f"Wait for that block, or make the blocks up to it with {Step.ACTIVATE_PROTOCOL}.",
         ),
         second_case=SpecialCase(
-            "preview",
+            "protocol_3",
             "protocol 3",
-            f"Protocol 3 is a preview. A devnet gets it with {Step.PREVIEW_ON_DEVNET}. Any other"
-            f" ledger that may be thrown away can vote for it: {Step.PROPOSE_PREVIEW}.",
+            f"The members must first vote for it: {Step.PROPOSE_PROTOCOL_3}. A devnet's members"
+            f" vote at once with {Step.UPGRADE_DEVNET_TO_3}.",
         ),
     ),
     Code.BAD_REASON: Entry(

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import lru_cache
 
-from twinledger.consortium.files.genesis import chain_id_of_body, read_genesis
+from twinledger.consortium.files.genesis import chain_id_of_anchor, read_genesis
 from twinledger.consortium.members import Consortium, consortium_hash
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.witnesses import (
@@ -68,7 +68,7 @@ def at_genesis(body: bytes) -> TrustState:
     """
     with errors_as(Code.PROOF_MEMBERS):
         _, consortium, _ = read_genesis(body)
-    return TrustState(chain_id_of_body(body), None, consortium)
+    return TrustState(chain_id_of_anchor(body), None, consortium)
 
 
 def after_change(trust: TrustState, change: ChangeProof) -> TrustState:

@@ -34,9 +34,8 @@ _TIME_UNITS: Final = {
 _NEWS: Final = {
     2: "It adds corrections of samples, approvals, access rules for fleets, updates that refuse"
     " late values, properties of relationships, reasons for proposals and the role delegate.",
-    3: "It adds private series and daily allowances. It is a preview: a later release may execute"
-    " it differently, and then cannot open this ledger. A mirror of release 1.1.0 stops once either"
-    " is used.",
+    3: "It adds private series, custody, contracts that protect readings, and daily allowances. A"
+    " mirror of release 1.1.0 stops once one of these is used.",
 }
 
 
