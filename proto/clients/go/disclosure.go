@@ -197,6 +197,7 @@ func (l *Ledger) firstMadePrivate(ctx context.Context, n *node, t *Transaction) 
 	}
 	first := -1
 	binds := slices.ContainsFunc(all, func(it *pb.Operation) bool { return it.GetBindSeries() != nil })
+	setsModel := slices.ContainsFunc(all, func(it *pb.Operation) bool { return it.GetSetPrivateModel() != nil })
 	for at, operation := range all {
 		i := positions[at]
 		switch kind := operation.Kind.(type) {
@@ -231,8 +232,9 @@ func (l *Ledger) firstMadePrivate(ctx context.Context, n *node, t *Transaction) 
 		} else if code == "" && !errors.Is(err, ErrAccessDenied) {
 			return -1, err
 		}
-		// It failed earlier, or was denied. Only the protocol can still rule out a private series.
-		if _, err := l.consortium(ctx, n); !l.hasProtocol3At(n) {
+		// It failed earlier, or was denied. The ledger can still rule out a private series.
+		now, err := l.consortium(ctx, n)
+		if !l.hasProtocol3At(n) || now.GetLacksPrivateModels() && !binds && !setsModel {
 			return -1, err
 		}
 		return first, nil

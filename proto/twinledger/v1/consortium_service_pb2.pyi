@@ -155,6 +155,7 @@ class GetConsortiumResponse(google.protobuf.message.Message):
     RECORD_FIELD_NUMBER: builtins.int
     PROTOCOL_FIELD_NUMBER: builtins.int
     BLOCK_TIME_US_FIELD_NUMBER: builtins.int
+    LACKS_PRIVATE_MODELS_FIELD_NUMBER: builtins.int
     chain_id: builtins.bytes
     """The chain's id, 32 bytes."""
     name: builtins.str
@@ -167,6 +168,10 @@ class GetConsortiumResponse(google.protobuf.message.Message):
     """The canonical value at the state's key protocol. Empty: the protocol never changed."""
     block_time_us: builtins.int
     """The time of the block at that height, microseconds since 1970. Transactions expire by it."""
+    lacks_private_models: builtins.bool
+    """Whether no member has a private model. Then creating, migrating or transferring a twin makes none
+    of its series private.
+    """
     @property
     def members(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Member]:
         """The members, by name."""
@@ -181,8 +186,9 @@ class GetConsortiumResponse(google.protobuf.message.Message):
         record: builtins.bytes = ...,
         protocol: builtins.bytes = ...,
         block_time_us: builtins.int = ...,
+        lacks_private_models: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["block_time_us", b"block_time_us", "chain_id", b"chain_id", "height", b"height", "members", b"members", "name", b"name", "protocol", b"protocol", "record", b"record"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["block_time_us", b"block_time_us", "chain_id", b"chain_id", "height", b"height", "lacks_private_models", b"lacks_private_models", "members", b"members", "name", b"name", "protocol", b"protocol", "record", b"record"]) -> None: ...
 
 global___GetConsortiumResponse = GetConsortiumResponse
 

@@ -17,7 +17,6 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.sending.trusted import (
     is_protocol_3_confirmed,
-    reports_protocol_3,
     trusted_answers,
 )
 from twinledger.ledger.errors import Code, LedgerError
@@ -25,6 +24,7 @@ from twinledger.ledger.limits import DAY_US
 from twinledger.twins.private.collections import collection_id, first_kept_day
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import write_terms_pb2 as pb
+from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest, SimulateRequest
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch, Record
@@ -339,6 +339,8 @@ async def stay_public(
         trial.append(Operation(record=Record(twin_id=twin_id, batches=zeros)))
     request = SimulateRequest(operations=[it.SerializeToString() for it in trial], is_public=True)
 
+    binds = any(it.HasField("bind_series") or it.HasField("set_private_model") for it in trial)
+
     async def code_of(node: RemoteNode, seconds: float) -> str:
         try:
             code = (await node.ledger.Simulate(request, timeout=seconds)).receipt.code
@@ -347,9 +349,14 @@ async def stay_public(
                 raise
         if code == Code.SERIES_IS_PRIVATE:
             session.note_reporter(node.endpoint)
-        if not code or is_protocol_3_confirmed(session):
+        if not code:
             return code
-        return code if await reports_protocol_3(session, node, seconds) else ""
+        # It may have failed for want of its values. The ledger can still rule out a private series.
+        now = await node.consortium.GetConsortium(GetConsortiumRequest(), timeout=seconds)
+        session.note_protocol(node.endpoint, now.protocol)
+        is_reported = session.member_of(node.endpoint) in session.reporters.members
+        has_3 = is_reported or is_protocol_3_confirmed(session)
+        return code if has_3 and (binds or not now.lacks_private_models) else ""
 
     codes = await trusted_answers(
         session, code_of, str.encode, seconds, takes_lone_word=True, recipient=recipient

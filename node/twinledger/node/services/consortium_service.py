@@ -33,6 +33,7 @@ from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.models import ModelRecord, model_key
 from twinledger.twins.rules import listing
 from twinledger.twins.rules.records import RULES, rule_key
+from twinledger.twins.private.defaults import PRIVATE_MODELS
 from twinledger.v1 import consortium_service_pb2 as pb
 
 _PAGE_BYTES: Final = 1 << 20
@@ -62,6 +63,7 @@ class ConsortiumService:
                 block_time_us=state.header(height).time_us,
                 record=state.get(CONSORTIUM_KEY) or b"",
                 protocol=state.get(PROTOCOL_KEY) or b"",
+                lacks_private_models=not state.keys_after(PRIVATE_MODELS, PRIVATE_MODELS, 1),
             )
 
     @rpc(Audience.PER_CALLER, FIELDS)

@@ -332,9 +332,12 @@ type GetConsortiumResponse struct {
 	// The canonical value at the state's key protocol. Empty: the protocol never changed.
 	Protocol []byte `protobuf:"bytes,6,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	// The time of the block at that height, microseconds since 1970. Transactions expire by it.
-	BlockTimeUs   int64 `protobuf:"varint,7,opt,name=block_time_us,json=blockTimeUs,proto3" json:"block_time_us,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BlockTimeUs int64 `protobuf:"varint,7,opt,name=block_time_us,json=blockTimeUs,proto3" json:"block_time_us,omitempty"`
+	// Whether no member has a private model. Then creating, migrating or transferring a twin makes none
+	// of its series private.
+	LacksPrivateModels bool `protobuf:"varint,8,opt,name=lacks_private_models,json=lacksPrivateModels,proto3" json:"lacks_private_models,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *GetConsortiumResponse) Reset() {
@@ -414,6 +417,13 @@ func (x *GetConsortiumResponse) GetBlockTimeUs() int64 {
 		return x.BlockTimeUs
 	}
 	return 0
+}
+
+func (x *GetConsortiumResponse) GetLacksPrivateModels() bool {
+	if x != nil {
+		return x.LacksPrivateModels
+	}
+	return false
 }
 
 // Asks for a page of proposals.
@@ -1890,7 +1900,7 @@ const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"\arevoked\x18\x04 \x01(\bR\arevoked\x12\"\n" +
 	"\rvalid_from_us\x18\x05 \x01(\x03R\vvalidFromUs\x12$\n" +
 	"\x0evalid_until_us\x18\x06 \x01(\x03R\fvalidUntilUs\"\x16\n" +
-	"\x14GetConsortiumRequest\"\xe7\x01\n" +
+	"\x14GetConsortiumRequest\"\x99\x02\n" +
 	"\x15GetConsortiumResponse\x12\x19\n" +
 	"\bchain_id\x18\x01 \x01(\fR\achainId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12/\n" +
@@ -1898,7 +1908,8 @@ const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"\x06height\x18\x04 \x01(\x04R\x06height\x12\x16\n" +
 	"\x06record\x18\x05 \x01(\fR\x06record\x12\x1a\n" +
 	"\bprotocol\x18\x06 \x01(\fR\bprotocol\x12\"\n" +
-	"\rblock_time_us\x18\a \x01(\x03R\vblockTimeUs\"X\n" +
+	"\rblock_time_us\x18\a \x01(\x03R\vblockTimeUs\x120\n" +
+	"\x14lacks_private_models\x18\b \x01(\bR\x12lacksPrivateModels\"X\n" +
 	"\x14ListProposalsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12#\n" +
 	"\rbefore_number\x18\x02 \x01(\x04R\fbeforeNumber\"\xbe\x01\n" +

@@ -18,6 +18,7 @@ import { fromHex } from "../core/bytes.js";
 import { Timestamp } from "../core/canonical.js";
 import { fail, LedgerError } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
+import { ConsortiumService } from "../v1/consortium_service_pb.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
 import { type Operation, OperationSchema, Section } from "../v1/operation_pb.js";
 import { SegmentService } from "../v1/segment_service_pb.js";
@@ -361,8 +362,12 @@ async function firstMadePrivate(
       // It may write what it may not simulate.
       (error) => (hasCode(error, "ACCESS_DENIED") ? undefined : Promise.reject(error)),
     );
-    // If it failed earlier, or was denied, only the protocol can still rule out a private series.
+    // If it failed earlier, or was denied, the ledger can still rule out a private series.
     if (receipt?.code === "" || !(await learnProtocol(session, node, each))) return undefined;
+    if (!binds && !all.some(({ kind }) => kind.case === "setPrivateModel")) {
+      const now = await node.call(ConsortiumService.method.getConsortium, {}, each);
+      if (now.lacksPrivateModels) return undefined;
+    }
     const failed = kept.slice(receipt?.failedOperation).find((kind) => kind.case === "record");
     return failed ? `${failed.value.twinId}/telemetry` : "telemetry";
   });
