@@ -45,11 +45,11 @@ def _write_files(folder: Path) -> None:
     (folder / "manual.bin").write_bytes(FILE)
 
 
-def found_consortium(user: Program, folder: Path) -> None:
+def found_consortium(user: Program, folder: Path, nodes_by: Program | None = None) -> None:
     """Starts two nodes, and makes identities, proposals, models and rules."""
     _write_files(folder)
+    (nodes_by or user).run("devnet up --nodes 2 --dir D --detach --no-mirror")
     user.run("""
-        devnet up --nodes 2 --dir D --detach --no-mirror
         identity add maintenance/inspector --role device --as maintenance/admin
         identity add utility/gateway --role device --valid-until 2099-01-01T00:00Z --sealed
         identity add utility/former --role auditor
@@ -67,13 +67,17 @@ def found_consortium(user: Program, folder: Path) -> None:
         consortium propose remove plant
         consortium vote 5 --approve --as maintenance/admin
         consortium propose rules max_authors=11
-        node rotate-key --config D/nodes/maintenance-1/node.toml --witness --log
+    """)  # noqa: E501
+    (nodes_by or user).run(
+        "node rotate-key --config D/nodes/maintenance-1/node.toml --witness --log"
+    )
+    user.run("""
         model add pump-1.json pump-2.json
         rule add service.rule --accept
         rule add safe.rule --accept
         rule add unused.rule --accept
         rule disable unused
-    """)  # noqa: E501
+    """)
 
 
 def make_twins(user: Program, age: str) -> None:

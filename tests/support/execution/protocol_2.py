@@ -18,9 +18,17 @@ from twinledger.v1.operation_pb2 import Operation
 def genesis_of_format_2(
     limits: Limits = DEFAULT_LIMITS, names: Sequence[str] = ("utility", "maker")
 ) -> Genesis:
-    """The signed genesis of members who begin with protocol 2."""
+    return signed_genesis(2, limits, names)
+
+
+def signed_genesis(
+    protocol: int, limits: Limits = DEFAULT_LIMITS, names: Sequence[str] = ("utility", "maker")
+) -> Genesis:
+    """The signed genesis of members who begin with a protocol."""
     members = [member(name, 7000 + 10 * number) for number, name in enumerate(names)]
-    genesis = Genesis.parse(build("format 2", START_US, members, limits, protocol=2))
+    genesis = Genesis.parse(
+        build(f"format {protocol}", START_US, members, limits, protocol=protocol)
+    )
     for name in names:
         genesis = genesis.signed_by(signer(f"{name}/admin"))
     return genesis

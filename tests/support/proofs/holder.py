@@ -12,6 +12,7 @@ from tests.support.proofs import corruptions
 from tests.support.proofs.corruptions import taken, written
 from tests.support.proofs.files import Ledger, ProofFile
 from twinledger.client import operations as op
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.identities import find_identity
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US
@@ -58,9 +59,12 @@ def tampered(file: ProofFile) -> Iterator[ProofFile]:
 class Holder(Ledger):
     """It has the twin `pump`, and is its own `SeriesSource`."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        after(chain=self)
+    def __init__(self, genesis: Genesis | None = None) -> None:
+        super().__init__(genesis)
+        if genesis:
+            self.do(op.create_twin("pump", model="Pump"))
+        else:
+            after(chain=self)
         self.files, self.segments, self._chance = {}, defaultdict(list), Random(76)
         self.clock_lead_us = 0
 

@@ -1297,6 +1297,8 @@ class Ledger:
 
     def __init__(self, genesis: bytes) -> None:
         body, content, _ = read_file(genesis)
+        if content["format"] == 3:
+            body = bytes.fromhex("090d090d090d") + body.replace(b"3", b"2", 1)
         self.chain_id, self.height, self.time_us = domain("genesis", body), 0, content["time_us"]
         self.used: frozenset[bytes] = frozenset()
         self.work = 0  # of the newest block with transactions
@@ -1313,8 +1315,10 @@ class Ledger:
             self.state[f"identity/{member}/{name}"] = encode(identity_of(key, 1))
         voters = sorted(nodes_of({"members": members}))
         self.state["configuration"] = encode(configuration_of(1, 0, [voters, [], [], [], []]))
-        if content["format"] == 2:
-            self.state["protocol"] = encode({"activation_height": 0, "before": 1, "version": 2})
+        if content["format"] > 1:
+            before = 3 if content["format"] == 3 else 1
+            leaf = {"activation_height": 0, "before": before, "version": 2}
+            self.state["protocol"] = encode(leaf)
         self.header = self._header(0, self.chain_id, [], [])
 
     def execute(self, term: int, kind: int, payload: bytes) -> bytes:

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from tests.support.execution.chain import START_US, Chain, member, signer, two_members
 from tests.support.ledger.refusals import refused
 from tests.support.reference.second_protocol_2 import LedgerOfBothVersions
-from twinledger.consortium.files.genesis import Genesis, build, chain_id
+from twinledger.consortium.files.genesis import Genesis, build, chain_id, read_genesis
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
@@ -83,13 +83,30 @@ def test_the_consortium_is_in_the_state_that_genesis_writes():
     }
 
 
-@pytest.mark.parametrize("protocol", [1, 2])
+@pytest.mark.parametrize("protocol", [1, 2, 3])
 def test_a_chain_begins_with_the_protocol_that_is_the_format_of_its_genesis(protocol):
     genesis = Genesis.parse(build("n", START_US, [member("a", 1)], protocol=protocol))
     assert json.loads(genesis.body)["format"] == genesis.protocol == protocol
     chain = Chain(genesis=genesis)
     assert load_protocol(chain.state).at(1) == protocol
     assert LedgerOfBothVersions(genesis.raw).header == chain.newest.header.encode()
+
+
+@pytest.mark.parametrize("indent", [None, 0, 4, "\t"])
+def test_a_file_of_format_3_keeps_its_protocol_however_it_is_laid_out(indent):
+    raw = json.dumps(GOOD | {"format": 3}, indent=indent).encode() + b"\n"
+    genesis = Genesis.parse(raw).signed_by(signer("maker/admin"))
+    assert (genesis.protocol, genesis.body, chain_id(raw)) == (3, raw, genesis.chain_id)
+    assert Genesis.parse(genesis.anchor).protocol == 3
+    assert genesis.chain_id != chain_id(raw.replace(b"3", b"2", 1))
+
+
+def test_format_3_is_refused_after_another_key_and_in_an_anchor():
+    last = json.dumps({"name": "n"} | GOOD | {"format": 3}).encode() + b"\n"
+    with pytest.raises(LedgerError, match="must be the first key"):
+        Genesis.parse(last)
+    with pytest.raises(LedgerError, match="GENESIS_INVALID"):
+        read_genesis(json.dumps(GOOD | {"format": 3}).encode() + b"\n")
 
 
 def edited(edit: Callable[[dict[str, Any]], object]) -> bytes:
@@ -138,7 +155,7 @@ BAD: dict[str, tuple[bytes, str]] = {
     "no time": (at("time_us", value=...), "lacks time_us"),
     "no limits": (at("limits", value=...), "lacks limits"),
     "no members": (at("members", value=...), "lacks members"),
-    "another format": (at("format", value=3), "format 3 is unknown"),
+    "another format": (at("format", value=4), "format 4 is unknown"),
     "format true": (at("format", value=True), "format is not a whole number"),
     "an empty name": (at("name", value=""), "name is not 1 to 128"),
     "a name with a line break": (at("name", value="a\n"), "name is not 1 to 128"),

@@ -32,6 +32,8 @@ from tests.support.reference.second_implementation import (
     witnesses,
 )
 from tests.support.reference.second_protocol_2 import LedgerOfBothVersions
+from tests.support.reference.second_protocol_3 import LedgerOfAllVersions
+from tests.support.reference.second_segments import read_leaves, root_of
 from twinledger.v1.block_pb2 import BlockBody
 from twinledger.v1.operation_pb2 import CreateTwin, Operation, PropertyChange
 from twinledger.v1.read_token_pb2 import ReadToken, ReadTokenBody
@@ -42,6 +44,7 @@ FILE = Path(__file__).resolve().parents[3] / "docs" / "formats" / "vectors.json"
 VECTORS = json.loads(FILE.read_text(encoding="ascii"))
 GENESIS, BLOCKS = VECTORS["genesis"], VECTORS["blocks"]
 OF_PROTOCOL_2 = json.loads(FILE.with_name("vectors-2.json").read_text(encoding="ascii"))
+OF_PROTOCOL_3 = json.loads(FILE.with_name("vectors-3.json").read_text(encoding="ascii"))
 
 
 def genesis_parts() -> tuple[bytes, list[str]]:
@@ -469,12 +472,23 @@ def test_executed_evidence_disqualifies_the_key_and_leaves_its_members_seat():
     assert quorum(consortium) == case["quorum"]
 
 
-def test_a_genesis_of_format_2_and_its_blocks_lead_to_these_records_and_headers():
-    genesis = OF_PROTOCOL_2["genesis"]
-    ledger, state = LedgerOfBothVersions(genesis["file"].encode()), dict[str, str | None]()
+@pytest.mark.parametrize(
+    ("vectors", "reader", "before"),
+    [(OF_PROTOCOL_2, LedgerOfBothVersions, 1), (OF_PROTOCOL_3, LedgerOfAllVersions, 3)],
+    ids=["2", "3"],
+)
+def test_a_chain_that_begins_with_a_later_protocol_has_its_headers_and_writes(
+    vectors, reader, before
+):
+    genesis = vectors["genesis"]
+    ledger, state = reader(genesis["file"].encode()), dict[str, str | None]()
     assert ledger.chain_id.hex() == genesis["chain_id"]
-    assert decode(ledger.state["protocol"]) == {"activation_height": 0, "before": 1, "version": 2}
-    for block in (genesis, *OF_PROTOCOL_2["blocks"]):
+    assert decode(ledger.state["protocol"]) == {
+        "activation_height": 0,
+        "before": before,
+        "version": 2,
+    }
+    for block in (genesis, *vectors["blocks"]):
         if block is not genesis:
             signed = map(bytes.fromhex, block["transactions"])
             body = BlockBody(time_us=int(block["time_us"]), transactions=signed)
@@ -492,3 +506,18 @@ def test_each_hash_of_protocol_2_is_that_of_its_value(name: str):
     case, prefix = OF_PROTOCOL_2["hashes"][name], name.replace("_", "-")
     start = domain(prefix, bytes.fromhex(case["salt"])) if "salt" in case else b""
     assert domain(prefix, start + encode(plain(case["value"]))).hex() == case["hash"]
+
+
+def test_the_anchor_of_format_3_reads_as_format_2_and_gives_the_chain_id():
+    genesis = OF_PROTOCOL_3["genesis"]
+    anchor, body = bytes.fromhex(genesis["anchor"]), genesis["file"].partition("\n\n")[0]
+    assert domain("genesis", anchor).hex() == genesis["chain_id"]
+    assert json.loads(anchor) == json.loads(body) | {"format": 2}
+
+
+def test_each_file_of_protocol_3_has_the_root_that_a_block_commits():
+    committed = "".join(raw for each in OF_PROTOCOL_3["blocks"] for raw in each["transactions"])
+    assert [each["kind"] for each in OF_PROTOCOL_3["files"]] == ["segment", "segment", "seal"]
+    for each in OF_PROTOCOL_3["files"]:
+        assert root_of(read_leaves(bytes.fromhex(each["file"]))).hex() == each["root"]
+        assert each["root"] in committed

@@ -33,7 +33,7 @@ FORMATS = Path(__file__).resolve().parents[3] / "docs" / "formats"
 RELEASED = {
     *("vectors.json", "bundles.json", "chains-1.json.xz", "wire-1.binpb"),
     *("vectors-2.json", "bundles-2.json", "chains-2.json.xz", "wire-2.binpb"),
-    "chains-3.json.xz",
+    *("vectors-3.json", "bundles-3.json", "chains-3.json.xz", "wire-3.binpb"),
 }
 REFUSALS_OF_2 = {
     *("PROTOCOL_TOO_OLD", "BAD_REASON", "VALUE_IS_LATE", "BAD_CORRECTION", "SAMPLE_NOT_FOUND"),

@@ -4,8 +4,11 @@ import json
 import re
 from pathlib import Path
 
+from tests.support.execution.chain import Chain
 from tests.unit.execution import vectors_2
-from tests.unit.execution.vectors import vectors
+from tests.unit.execution.vectors import executed, vectors
+from twinledger.consortium.files.genesis import Genesis
+from twinledger.segments.files import SEAL, SEGMENT, SegmentFile
 
 ROOT = Path(__file__).resolve().parents[3]
 FILE = ROOT / "docs" / "formats" / "vectors.json"
@@ -22,6 +25,21 @@ def test_the_vectors_of_protocol_2_are_up_to_date():
     assert FILE.with_name("vectors-2.json").read_text(encoding="ascii") == vectors_2.text(), (
         "these vectors are released: a change of what is hashed or signed needs a new version"
     )
+
+
+def test_the_ledger_derives_the_blocks_of_protocol_3_and_reads_its_files():
+    released = json.loads(FILE.with_name("vectors-3.json").read_text(encoding="ascii"))
+    first = released["genesis"]
+    chain = Chain(genesis=Genesis.parse(first["file"].encode()))
+    assert chain.genesis.anchor.hex() == first["anchor"]
+    assert executed(chain.newest).items() <= first.items()
+    for block in released["blocks"]:
+        chain.append(*map(bytes.fromhex, block["transactions"]), time_us=int(block["time_us"]))
+        assert executed(chain.newest) == block
+    for each in released["files"]:
+        raw, limits = bytes.fromhex(each["file"]), SEAL if each["kind"] == "seal" else SEGMENT
+        pages = SegmentFile.of(raw, bytes.fromhex(each["root"]), limits).pages()
+        assert [page is not None for _, page in pages] == [True]
 
 
 def test_the_page_lists_every_prefix_of_the_code():

@@ -31,9 +31,9 @@ from twinledger.node.services.rendering import identity_message, member_message,
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.models import ModelRecord, model_key
+from twinledger.twins.private.defaults import PRIVATE_MODELS
 from twinledger.twins.rules import listing
 from twinledger.twins.rules.records import RULES, rule_key
-from twinledger.twins.private.defaults import PRIVATE_MODELS
 from twinledger.v1 import consortium_service_pb2 as pb
 
 _PAGE_BYTES: Final = 1 << 20

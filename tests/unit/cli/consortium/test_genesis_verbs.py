@@ -180,12 +180,12 @@ def test_a_join_file_with_a_certificate_that_nobody_can_connect_to_is_refused(
     assert code_of(run, "genesis", "add", file, tmp_path / "strange.json") == "BAD_CERTIFICATE"
 
 
-def test_the_note_on_release_1_0_ends_the_output_of_a_file_that_was_written(run: Run, tmp_path):
+def test_the_note_on_older_releases_ends_the_output_of_a_file_that_was_written(run: Run, tmp_path):
     join(run, tmp_path / "utility", "utility", 1)
     create = ("genesis", "create", "--name", "n")
     founders = tmp_path / "utility" / "join.json"
     for words in ((tmp_path / "draft",), (tmp_path / "whole", founders)):
-        assert run(*create, *words).output.endswith("again with --protocol 1.\n")
+        assert run(*create, *words).output.endswith("--protocol 1 for 1.0.0.\n")
         assert "1.0.0" not in run(*create, *words).output  # the file exists
     assert "1.0.0" not in run(*create, tmp_path / "first", "--protocol", "1").output
     assert json_of(run, "genesis", "add", tmp_path / "first", founders)["protocol"] == 1
