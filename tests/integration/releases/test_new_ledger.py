@@ -16,7 +16,7 @@ from tests.support.releases.connector import ReleasedConnector, publish
 from tests.support.releases.programs import ROOT, Program, program, unpack
 from tests.support.servers.mosquitto import Device, Mosquitto
 from twinledger.devnet.control import take_down
-from twinledger.devnet.layout import Layout
+from twinledger.devnet.layout import Layout, profile_path
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -43,7 +43,8 @@ def site(tmp_path_factory) -> Iterator[Site]:
 def test_it_begins_with_protocol_3_which_a_released_client_takes_for_2(site: Site):
     shown = [user.ask("consortium show")[1][0]["protocol"] for user in (site.new, site.old)]
     assert shown == [3, 2]
-    (site.folder / "hot.rule").write_text('rule hot for twin "oven" when t > 90 then raise hot\n')
+    rule = 'rule hot for twin "oven" when telemetry.t > 90 then raise hot\n'
+    (site.folder / "hot.rule").write_text(rule)
     site.old.run("""
         twin create oven
         rule add hot.rule --accept
@@ -73,7 +74,8 @@ def test_a_released_client_does_all_that_it_can_and_its_page_verifies_the_proofs
         story.make_twins(site.old, age)
         story_of_protocol_2.make_twins(site.old, site.folder, age)
     story.make_proofs(site.old, "old")
-    for line in (*story.node_questions(height=4), *story_of_protocol_2.NODE_QUESTIONS):
+    height = site.old.ask("twin get new-pump")[1][0]["height"]
+    for line in (*story.node_questions(height), *story_of_protocol_2.NODE_QUESTIONS):
         site.old.run(line)
     chain_id = Layout.load(site.folder / "D").chain_id
     files = [ProofFile(it.name, it.read_bytes(), chain_id) for it in site.folder.glob("*.proof")]
@@ -99,7 +101,7 @@ def test_the_commands_of_the_releases_work_with_this_version_too(tmp_path: Path)
 def test_a_released_connector_records(site: Site, tmp_path: Path):
     layout, at = Layout.load(site.folder / "D"), datetime(2026, 3, 1, tzinfo=UTC)
     site.new.run("twin create press")
-    access = layout.profile_path, layout.key_file("utility/admin")
+    access = profile_path(layout.path), layout.key_file("utility/admin")
     with (
         Mosquitto(tmp_path) as broker,
         Device(broker) as device,
