@@ -21,16 +21,16 @@ from twinledger.devnet.upgrading import vote_for_newest
 
 
 class Site:
-    def __init__(self, node: SingleNode) -> None:
+    def __init__(self, node: SingleNode, protocol: int = 3) -> None:
         self.node = node
         self.profile = Profile.of_genesis(node.genesis)
         self.admin = Identity(node.admin.identity, node.key)
         self._numbers = itertools.count(1)
-        asyncio.run(self._upgrade())
+        asyncio.run(self._upgrade(protocol))
 
-    async def _upgrade(self) -> None:
+    async def _upgrade(self, protocol: int) -> None:
         async with connect(profile=self.profile, identity=self.admin) as ledger:
-            await vote_for_newest([ledger])
+            await vote_for_newest([ledger], protocol)
 
     def sync(self) -> AbstractContextManager[SyncLedger]:
         return connect_sync(profile=self.profile, identity=self.admin)

@@ -24,7 +24,6 @@ from twinledger.client import (
 from twinledger.client import operations as op
 from twinledger.connectors import Outbox, Reading
 from twinledger.consortium.governance.protocol import Protocol
-from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.portal.signing.actions import twins as actions
 from twinledger.twins.series.corrections import SampleChange
 
@@ -35,19 +34,10 @@ WRITERS = ["record", "batcher", "outbox", "import", "signer"]
 in_python = pytest.mark.parametrize("driver", ["python"], indirect=True)
 
 
-@pytest.fixture(scope="module", autouse=True)
-def _protocol_3(site: Site) -> None:
-    async def vote() -> None:
-        async with connect(profile=site.profile, identity=site.admin) as ledger:
-            await vote_for_newest([ledger], 3)
-
-    asyncio.run(vote())
-
-
 @pytest.fixture
 def earlier_site(tmp_path) -> Iterator[Site]:
     with SingleNode(tmp_path) as node:
-        yield Site(node)
+        yield Site(node, protocol=2)
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ from tests.integration.clients.site import ForeignNode, Site, fails, messages, p
 from tests.support.client.fake_node import Refusal
 from tests.support.clients.drivers import Client, ClientError, Driver
 from tests.support.nodes.lying_node import METHODS, honest
+from tests.support.nodes.single_node import SingleNode
 from tests.support.twins.every_operation import SINCE_PROTOCOL_3
 from twinledger.client import Rejected, Samples, SyncLedger, Timestamp, connect, connect_sync
 from twinledger.client import operations as op
@@ -16,21 +17,11 @@ from twinledger.client.delivery.private.single import PrivateWrite
 from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.sending.trusted import has_private_series
-from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.ledger.limits import DAY_US
 
 in_go_and_typescript = pytest.mark.parametrize("driver", ["go", "typescript"], indirect=True)
 SAMPLES = {"pulse": [[Timestamp(1_735_732_800_000_000), "a secret"]]}
 READERS = ["member:utility"]
-
-
-@pytest.fixture(scope="module", autouse=True)
-def _protocol_3(site: Site) -> None:
-    async def upgrade() -> None:
-        async with connect(profile=site.profile, identity=site.admin) as ledger:
-            await vote_for_newest([ledger], 3)
-
-    asyncio.run(upgrade())
 
 
 async def record_at_once(site: Site, twin: str, samples: Samples) -> None:
@@ -129,6 +120,27 @@ def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
         b"no secret" in proxy.received + third.received,
         b"a secret" in proxy.received + third.received,
     ) == (True, False)
+
+
+def test_any_node_gets_a_creation_with_samples_while_no_model_is_private(driver: Driver, tmp_path):
+    with SingleNode(tmp_path) as node:
+        site = Site(node)
+        with (
+            ForeignNode(site) as proxy,
+            ForeignNode(site, "third-1") as third,
+            site.connect(driver, profile=profile_of(proxy, third)) as other,
+        ):
+            sample = op.record("cot", {"pulse": [(1_735_732_800_000_000, 60)]})
+            creation = op.create_twin("cot", model="Open")
+            operations = messages(creation, sample)
+            other.call("submit", operations=operations)
+            with fails("TWIN_EXISTS", type="Rejected"):
+                other.call("submit", operations=operations)
+            secret = op.record("bed", {"pulse": [(1_735_732_800_000_000, "a secret")]})
+            private = op.set_private_model("Ward", READERS), op.create_twin("bed", model="Ward")
+            with pytest.raises(ClientError, match="send the samples separately"):
+                other.call("submit", operations=messages(creation, *private, secret))
+    assert b"a secret" not in proxy.received + third.received
 
 
 def test_python_keeps_back_samples_that_their_own_transaction_makes_private(

@@ -51,7 +51,7 @@ class Site(NamedTuple):
 
 @pytest.fixture(scope="module")
 def site(release, tmp_path_factory) -> Iterator[Site]:
-    folder = tmp_path_factory.mktemp("preview")
+    folder = tmp_path_factory.mktemp("voted")
     with TestLedger(["utility"], protocol=1) as net, program(release, folder) as old:
         plan = net.client().consortium().plan(ChangeProtocol(3, net.client().linearize() + 2))
         net.client().submit(op.propose(plan.ground, plan.change), certified=True)

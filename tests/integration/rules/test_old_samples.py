@@ -1,4 +1,7 @@
-"""Old samples command no machine unless the writer allows it, and plans count what rules do."""
+"""Under protocol 2, old samples command no machine unless the writer allows it.
+
+Plans count what rules do. `test_old_data` has protocol 3.
+"""
 
 import json
 import random
@@ -47,7 +50,7 @@ def log(*values):
 
 @pytest.fixture(scope="module")
 def site():
-    with testing.TestLedger(["plant"]) as made:
+    with testing.TestLedger(["plant"], protocol=2) as made:
         yield made
 
 
@@ -322,7 +325,7 @@ def test_the_rule_of_a_twin_that_a_rule_creates_is_seen(machine, site, tmp_path)
 
 
 def test_every_twin_that_reads_the_written_one_is_seen_also_if_it_is_hidden(tmp_path):
-    with testing.TestLedger(["plant"]) as site:
+    with testing.TestLedger(["plant"], protocol=2) as site:
         tank, pump = Machine(site, tmp_path), Machine(site, tmp_path)
         pump.rules(
             "when reported.on && related(draws).telemetry.heat > 90 then send stop within 1m"
@@ -348,7 +351,7 @@ def test_every_twin_that_reads_the_written_one_is_seen_also_if_it_is_hidden(tmp_
 
 
 def test_a_writer_that_may_not_read_the_twin_is_stopped_only_by_what_may_fire(tmp_path):
-    with testing.TestLedger(["plant"]) as site:
+    with testing.TestLedger(["plant"], protocol=2) as site:
         machine = Machine(site, tmp_path)
         machine.rules(f"when desired.running && {HEAT} then send stop within 1m")
         site.admit("plant/logger", Role.DEVICE)
@@ -483,7 +486,7 @@ def test_relationships_that_change_with_the_samples_are_followed(machine, site, 
 
 
 def test_a_twin_that_gets_its_first_rule_by_a_migration_keeps_its_values_and_targets(tmp_path):
-    with testing.TestLedger(["plant"]) as site:
+    with testing.TestLedger(["plant"], protocol=2) as site:
         machine, model = Machine(site, tmp_path), "dtmi:plant:Oven;1"
         ledger, valve = machine.ledger, Machine(site, tmp_path)
         parts = (
@@ -536,7 +539,7 @@ def test_a_deadline_that_a_recent_sample_sets_anew_stops_nothing(machine):
 
 
 def test_a_rule_that_the_write_itself_accepts_is_seen(tmp_path):
-    with testing.TestLedger(["plant"]) as site:
+    with testing.TestLedger(["plant"], protocol=2) as site:
         machine = Machine(site, tmp_path)
         add = op.add_rule(parse_rule(f'rule hot for model "{machine.id}" {STOP}'))
         accept = op.accept_rule("plant/hot", 1)
@@ -594,7 +597,7 @@ def test_an_acceptance_binds_the_twins_of_its_first_author(tmp_path):
 
 
 def test_history_does_not_make_a_rule_of_silence_fire_again(tmp_path):
-    with testing.TestLedger(["plant"]) as site:
+    with testing.TestLedger(["plant"], protocol=2) as site:
         machine = Machine(site, tmp_path)
         machine.rules("when silent(telemetry.heat) for 2h then send stop within 1d")
         machine.record([(at(-5), 60.0)])  # the twin is too young for the rule to have fired
