@@ -130,13 +130,13 @@ def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_is_upgra
     assert not answer(user, "devnet", "down", "--dir", devnet)["stopped"]
 
 
-def test_the_preview_is_proposed_only_on_purpose_and_a_devnet_gets_it_by_the_advice(
+def test_a_devnet_of_protocol_2_gets_protocol_3_by_the_advice(
     user: User, start_devnet: Callable[..., Path]
 ):
+    create(DEVNET, 1, protocol=2)
     access = ("--devnet", start_devnet(1))
     allowance = ("consortium", "propose", "allowance", "1GB", *access)
     refused = user.fail("PROTOCOL_TOO_OLD", *allowance)
-    user.fail("add --preview", "consortium", "propose", "protocol", 3, *access)
-    assert "It is a preview" in user.follow(Step.PROPOSE_PREVIEW, refused)
-    user.follow(Step.PREVIEW_ON_DEVNET, refused)
+    assert "It adds private series" in user.follow(Step.PROPOSE_PROTOCOL_3, refused)
+    user.follow(Step.UPGRADE_DEVNET_TO_3, refused)
     user.type(*allowance)

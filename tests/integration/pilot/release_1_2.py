@@ -87,7 +87,7 @@ def check_released_verifier(pilot: Pilot, released: Program) -> None:
 def vote_for_protocol_3(pilot: Pilot) -> None:
     """The default height lies as far ahead as the writers have come, which would take minutes."""
     height = pilot.answer("consortium show")["height"] + _BLOCKS_FOR_VOTING
-    pilot.type(f"consortium propose protocol 3 {height} --preview")
+    pilot.type(f"consortium propose protocol 3 {height}")
     pilot.vote(2)
     with pilot.crashes.meanwhile(LEADER):
         pilot.type("consortium activate")
