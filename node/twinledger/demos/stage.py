@@ -88,12 +88,14 @@ class Story:
         members: The founders. Each runs one node; the first also runs the mirror.
         play: Plays it on running nodes.
         check_programs: Raises if a program that it needs is missing, before any node starts.
+        has_private_series: Whether its explorer needs the libraries that read them.
     """
 
     title: str
     members: tuple[str, ...]
     play: "Callable[[Stage], Awaitable[Ending]]"
     check_programs: Callable[[], object] = lambda: None
+    has_private_series: bool = False
 
 
 def read_data(story: str, name: str) -> bytes:

@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from tests.support.releases.connector import ReleasedConnector, publish
 
 from tests.integration.releases import story, story_of_protocol_2
 from tests.support.cli.user import until
 from tests.support.mirror.browser import launched, watched
 from tests.support.proofs.files import ProofFile
 from tests.support.proofs.html_verifier import HtmlVerifier
+from tests.support.releases.connector import ReleasedConnector, publish
 from tests.support.releases.programs import ROOT, Program, program, unpack
 from tests.support.servers.mosquitto import Device, Mosquitto
 from twinledger.devnet.control import take_down

@@ -32,7 +32,7 @@ def forgetful_ledger(
 
     return Mock(
         now_us=2 * EXPIRY_US,
-        _writer=Mock(relay=AsyncMock(side_effect=relay)),
+        _writer=Mock(relay=AsyncMock(side_effect=relay), sender=Mock(sign=AsyncMock())),
         head=AsyncMock(return_value=Mock(header=Mock(height=HEAD, time_us=block_time_us))),
         twins=Mock(
             get=AsyncMock(return_value=Mock(height=twin_height, version=1)), history=history

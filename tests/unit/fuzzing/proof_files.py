@@ -21,7 +21,7 @@ from tests.support.proofs.verdicts import reference_verdict
 from tests.unit.fuzzing.reshaping import reshaped, reshaped_leaves
 from tests.unit.fuzzing.segment_files import never_refused
 from twinledger.client import operations as op
-from twinledger.consortium.files.genesis import chain_id_of_body
+from twinledger.consortium.files.genesis import chain_id_of_anchor
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking import reads
 from twinledger.proofs.checking.result import Proven
@@ -63,7 +63,7 @@ def _of_trips() -> Iterator[ProofFile]:
 def _of_the_pilot() -> Iterator[ProofFile]:
     """Yields the evidence for an alarm on a private series: the pilot's `box-2.proof`."""
     raw = Path(__file__).with_name("private_alarm.proof").read_bytes()
-    yield ProofFile("private alarm", raw, chain_id_of_body(taken(raw)["anchor"]["genesis"]))
+    yield ProofFile("private alarm", raw, chain_id_of_anchor(taken(raw)["anchor"]["genesis"]))
 
 
 @cache

@@ -108,7 +108,7 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool) -> list[s
             else:
                 print_ending(ending)
             if explore and not ending.failures:
-                if story.preview:
+                if story.has_private_series:
                     print_warnings(_lacks_of_explorer())
                 _explore(f"{devnet.mirror.url()}{ending.view}")
         keep = kept is not None or bool(ending.failures)

@@ -92,7 +92,9 @@ async def play(stage: Stage) -> Ending:
     )
 
 
-STORY: Final = Story("Cold chain: who had it when it got warm?", MEMBERS, play)
+STORY: Final = Story(
+    "Cold chain: who had it when it got warm?", MEMBERS, play, has_private_series=True
+)
 
 
 async def register(maker: Ledger, boxes: Sequence[str]) -> None:

@@ -183,4 +183,6 @@ def _files_with(stage: Stage, text: str) -> int:
     return count
 
 
-STORY: Final = Story("Patient: who may see this pulse, and for how long?", MEMBERS, play)
+STORY: Final = Story(
+    "Patient: who may see this pulse, and for how long?", MEMBERS, play, has_private_series=True
+)
