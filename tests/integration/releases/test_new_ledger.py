@@ -74,6 +74,7 @@ def test_a_released_client_does_all_that_it_can_and_its_page_verifies_the_proofs
         story.make_twins(site.old, age)
         story_of_protocol_2.make_twins(site.old, site.folder, age)
     story.make_proofs(site.old, "old")
+    site.old.run("twin create counter")
     height = site.old.ask("twin get new-pump")[1][0]["height"]
     for line in (*story.node_questions(height), *story_of_protocol_2.NODE_QUESTIONS):
         site.old.run(line)
