@@ -93,13 +93,30 @@ class Matching:
             return False
         if match.removal and match.removal.height < track.since_height:
             return False
-        if (it.height >= track.since_height and not condition.silent) or (
-            condition.in_total and it.lasted
-        ):
+        if (condition.in_total and it.lasted) or self._lasts_into_term(it):
             return True
-        if self._lasts_into_term(it):
+        if condition.silent:
+            return False
+        is_new = it.height >= track.since_height or (
+            self._is_corrected_in_term(it) and self._is_remade(match)
+        )
+        return is_new and (not track.until_height or self._has_changed_in_term(it))
+
+    def _has_changed_in_term(self, it: Episode) -> bool:
+        """Returns whether a reading of an episode was written or corrected in an ended term.
+
+        Without that, what came before the term and what came after it make no alarm together.
+        """
+        track, every = self.track, (it, *within(self.recorded, *it.span))
+        term = range(track.since_height, track.until_height)
+        if any(each.height in term or each.heard_height in term for each in every):
             return True
-        return not condition.silent and self._is_corrected_in_term(it) and self._is_remade(match)
+        view = replace(self.table.view, height=term.stop - 1)
+        if corrections.last_height(view, track, *it.span) in term:
+            return True
+        with self._past.reading():
+            return self._past.had_reading_in(it, term)
+        return False
 
     def _was_heard(self, it: Episode) -> bool:
         """Returns whether a term that has ended had a reading of an episode, if not of its ends."""

@@ -207,6 +207,14 @@ class Past:
         wanted = [Lookup(each, *it.span, False) for each in self.track.inputs.series]
         return any(nearest(replace(self.view, height=height - 1), wanted, 1))
 
+    def had_reading_in(self, it: Episode, heights: range) -> bool:
+        """Returns whether one of some blocks has a reading within an episode. In doubt it has."""
+        wanted = [Lookup(each, *it.span, True) for each in self.track.inputs.sources]
+        every = nearest(replace(self.view, height=heights.stop - 1), wanted, READINGS_MAX)
+        return any(
+            len(own) >= READINGS_MAX or any(each[3] in heights for each in own) for own in every
+        )
+
     def _held_until_us(self, height: int, time_us: int, heard_height: int) -> int:
         """A value holds for as long as the ledger has known it."""
         now_us = block_time_us(self.view, height)

@@ -143,6 +143,22 @@ def test_late_readings_around_one_from_before_a_pause_cost_a_new_mirror_no_alarm
     assert [it.figures for it in listed(public, stories)["s"]] == [(7, 46, 14.0)]
 
 
+@pytest.mark.parametrize("box", [False, *only_full([True])], indirect=True)
+def test_an_ended_rule_has_no_alarm_of_readings_from_before_and_after_it_alone(box):
+    before = (33, "send", "heat", [(2, 4.0), (20, 12.0), (25, 4.0), (32, 4.0)])
+    term = [(34, "adopt", 1), (46, "disable", 1)]
+    late, within = (63, "send", "heat", [(7, 11.0), (23, 9.0)]), (39, "send", "heat", [(22, 9.0)])
+    steps = {"late": [late], "corrected": [(63, "change", "heat", 2, 4.0, 9.0)]}
+    steps["within"] = [within, late]
+    stories = {name: Story(f"{HOT} for 10m", [before, *term, *it]) for name, it in steps.items()}
+    play(box, stories, box.settle)
+    live = listed(box, stories)
+    box.rebuild()
+    assert listed(box, stories) == live
+    figures = {name: [it.figures for it in own] for name, own in live.items()}
+    assert figures == {"late": [], "corrected": [], "within": [(7, 25, 12.0)]}
+
+
 @pytest.mark.full
 def test_no_mirror_lacks_an_excursion_across_new_versions_and_pauses(mirrors):
     def span(alarm):
