@@ -87,9 +87,9 @@ def witness_key(node_id: str) -> MessageSigner:
     return signer(f"{node_id} witness").key
 
 
-def founded(name: str, names: Sequence[str]) -> Genesis:
+def founded(name: str, names: Sequence[str], protocol: int = 1) -> Genesis:
     members = [member(each, 7000 + 10 * n) for n, each in enumerate(names)]
-    genesis = Genesis.parse(build(name, START_US, members))
+    genesis = Genesis.parse(build(name, START_US, members, protocol=protocol))
     for each in names:
         genesis = genesis.signed_by(signer(f"{each}/admin"))
     return genesis

@@ -97,8 +97,16 @@ def test_a_file_of_format_3_keeps_its_protocol_however_it_is_laid_out(indent):
     raw = json.dumps(GOOD | {"format": 3}, indent=indent).encode() + b"\n"
     genesis = Genesis.parse(raw).signed_by(signer("maker/admin"))
     assert (genesis.protocol, genesis.body, chain_id(raw)) == (3, raw, genesis.chain_id)
-    assert Genesis.parse(genesis.anchor).protocol == 3
+    assert Genesis.of_anchor(genesis.anchor) == Genesis.parse(raw)
     assert genesis.chain_id != chain_id(raw.replace(b"3", b"2", 1))
+
+
+def test_an_anchor_is_no_file_since_a_node_of_1_1_0_would_begin_it_with_protocol_2():
+    genesis = Genesis.parse(build("n", START_US, [member("maker", 1)], protocol=3))
+    signed = genesis.signed_by(signer("maker/admin")).raw.replace(genesis.body, genesis.anchor)
+    for raw in (genesis.anchor, signed):
+        with pytest.raises(LedgerError, match=r"GENESIS_INVALID.*only a proof"):
+            Genesis.parse(raw)
 
 
 def test_format_3_is_refused_after_another_key_and_in_an_anchor():

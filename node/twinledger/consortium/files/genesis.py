@@ -45,6 +45,7 @@ _MARKED: Final = 3
 _FORMAT_3: Final = re.compile(rb'(\s*\{\s*"format"\s*:\s*)3(?=\s*,)')
 _MARK: Final = b"\t\r\t\r\t\r"
 """White space that no editor or program puts before a file of format 2."""
+_MARKED_2: Final = re.compile(_MARK + rb'(\s*\{\s*"format"\s*:\s*)2(?=\s*,)')
 _JSON: Final = StrictJson(Code.GENESIS_INVALID)
 _NAME: Final = re.compile(r"[ -~]{1,128}")
 _FIELDS: Final = ("format", "name", "time_us", "limits", "members")
@@ -145,8 +146,17 @@ class Genesis:
         file = SignedFile.parse(raw, Code.GENESIS_INVALID)
         content = read_genesis(_anchor(file.body))
         genesis = cls(raw, file.body, file.lines, chain_id(raw), *content)
+        if genesis.protocol == _MARKED and genesis.body == genesis.anchor:
+            # A node of 1.1.0 would take this file, and run protocol 2 under the same chain id.
+            raise _JSON.refusal("only a proof has format 2 behind that white space; use format 3")
         genesis._check_signatures()
         return genesis
+
+    @classmethod
+    def of_anchor(cls, anchor: bytes) -> Genesis:
+        """Returns the unsigned genesis that a proof begins with; raises as `parse` does."""
+        start = _MARKED_2.match(anchor)
+        return cls.parse(start[1] + b"3" + anchor[start.end() :] if start else anchor)
 
     def _check_signatures(self) -> None:
         twice = doubled([line.name for line in self.signatures])

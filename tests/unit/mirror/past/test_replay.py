@@ -417,3 +417,10 @@ def test_a_failure_is_tried_again_after_ever_longer_pauses(monkeypatch):
     with pytest.raises(asyncio.CancelledError):
         asyncio.run(filling.GapFiller(unused, "", unused, tracker).run())
     assert pauses == [5, 20, 80, 320, 1280, 5120, 20480, 21600, 21600]
+
+
+def test_a_chain_that_begins_with_protocol_3_is_replayed_from_its_anchor(archive_of):
+    world = World(genesis=founded("four", NAMES, protocol=3))
+    world.append(world.sign(op.create_twin("pump")))
+    archive = archive_of(world).store()
+    assert archive.writes() == archive.expected()

@@ -104,7 +104,7 @@ def _stored_genesis(connection: Connection) -> Genesis:
     anchor = Bundle.decode(proof).anchor
     if not isinstance(anchor, GenesisAnchor):
         raise LedgerError(Code.DATABASE_DAMAGED, "its proof does not begin with the genesis")
-    return Genesis.parse(anchor.genesis)
+    return Genesis.of_anchor(anchor.genesis)
 
 
 def answers(
