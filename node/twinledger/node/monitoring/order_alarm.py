@@ -21,6 +21,8 @@ Leadership = tuple[int, str]
 
 _REMEMBERED: Final = 1_000
 """Leaderships remembered: enough for a new one every second until an alarm is raised."""
+_LACKING_FACTOR: Final = 10
+"""How many times as long a transaction may wait while this node lacks blocks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +104,7 @@ class OrderAlarm:
         queue ahead of the transaction as this one, so filling pools gets no leader blamed.
         `committed` and `executed` are heights: a node that is behind learns late what was ordered.
         `agreed` is the height that other members have executed. It excuses the leader only while
-        this node advances, or a leader could hide behind the blocks that it keeps back.
+        this node advances, and not for long, or a leader could hide behind a trickle of blocks.
         """
         if executed != self._executed[0]:
             self._executed = executed, now_s
@@ -111,13 +113,15 @@ class OrderAlarm:
             self.standing = None
         waits = {} if oldest is None else self._waits(now_s, oldest.arrived_s)
         within_s = self.within_s + (oldest.backlog_s * nodes if oldest else 0.0)
-        if oldest is None or sum(wait.waited_s for wait in waits.values()) < within_s:
+        waited_s = sum(wait.waited_s for wait in waits.values())
+        if oldest is None or waited_s < within_s:
             self.standing, self.shared = None, ""
             return False
         if self._late is None or self._late[0] != oldest.id:
             self._late = oldest.id, committed, agreed
         is_advancing = now_s - self._executed[1] < self.within_s
-        if executed < self._late[1] or (is_advancing and executed < self._late[2]):
+        is_excused = is_advancing and waited_s < _LACKING_FACTOR * within_s
+        if executed < self._late[1] or (is_excused and executed < self._late[2]):
             self.standing, self.shared = None, ""
             return False
         wait = waits.get(leadership[1], Wait()) if leadership else Wait()

@@ -272,6 +272,16 @@ def test_a_voter_that_lacks_blocks_blames_the_leader_only_once_it_has_them_or_ge
     assert alarms(1, 2, 3, 3, 3) == [False] * 4 + [True]
 
 
+def test_a_leader_cannot_hide_a_censored_transaction_behind_a_trickle_of_old_blocks():
+    alarm = OrderAlarm(WITHIN_S)
+    raised = [
+        9 * n
+        for n in range(100)
+        if alarm.look(9 * n, LED, waiting(0), committed=n, executed=n, agreed=10_000)
+    ]
+    assert raised == [108]
+
+
 def test_a_node_that_withholds_the_leaders_blocks_reports_that_and_not_a_stalled_leader(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
