@@ -66,7 +66,7 @@ class Written:
         operations: After a dry run, the operations that would be signed.
         differences: After a dry run, what would change, by twin; for an approval, once it is
             executed. Null if you may not read enough.
-        warnings: Why it may not do what was meant. A repetition has none.
+        warnings: Why it may not do what was meant. A repetition lacks those of the first.
         findings: The same, each with a code and fields.
     """
 
