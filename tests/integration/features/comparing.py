@@ -217,7 +217,7 @@ class Comparison:
             if error["code"] in (*_PASSING, "HEIGHT_NOT_REACHED"):
                 raise NotYet(error)
             assert error["code"] in _REFUSALS, error
-            assert not any(it.terms for it in twin.series[RULED].of(member)), error
+            assert not twin.series[RULED].of(member), error
             return
         self._require_no_secret(member, path.read_bytes())
         verified = commands.run("verify", path, "--chain-id", self.companies.chain_id)

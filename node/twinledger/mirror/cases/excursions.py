@@ -212,7 +212,9 @@ class _Building:
 
     def _add_private(self, ask: AskNode | None) -> None:
         newest, hours = self._scope.newest, Hours(*self._period, "samples")
-        attempt = series_attempt(self._view, self._id, self._series, hours, newest)
+        attempt = series_attempt(
+            self._view, self._id, self._series, hours, newest, has_public=bool(self._hours)
+        )
         if ask is None:
             raise LedgerError(Code.BAD_REQUEST, "only a node can prove a private series")
         proof = ask(attempt.question)

@@ -191,16 +191,19 @@ def proof_rights(view: View) -> ProofVisibility:
     return ProofVisibility(view.visibility, block_at)
 
 
-def series_attempt(view: View, twin_id: str, series: str, scope: Scope, height: int) -> Attempt:
+def series_attempt(
+    view: View, twin_id: str, series: str, scope: Scope, height: int, *, has_public: bool = False
+) -> Attempt:
     """Returns the attempt to prove a private series, with only the bindings of a view's reader.
 
     Raises:
-        LedgerError: SERIES_IS_PRIVATE or SERIES_ERASED if there are none; ACCESS_DENIED.
+        LedgerError: SERIES_IS_PRIVATE or SERIES_ERASED if there are none, unless the period
+            `has_public` samples; ACCESS_DENIED.
     """
     hidden = proof_rights(view).hidden_bindings(view.twin(twin_id).twin_id, series)
     record = find_private_series(view.state, twin_id, series)
     bindings, header = record.bindings if record else (), comparing.header_at(view, height)
-    if len(hidden) == len(bindings):
+    if len(hidden) == len(bindings) and not has_public:
         code = Code.SERIES_ERASED if all(it.erased for it in bindings) else Code.SERIES_IS_PRIVATE
         raise LedgerError(code, f"{series} of {twin_id}")
 

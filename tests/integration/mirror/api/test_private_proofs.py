@@ -135,3 +135,26 @@ def test_evidence_for_an_alarm_computes_from_private_readings_that_cannot_be_dro
     request = CaseRequest("crate", START_US, START_US + 4 * HOUR_US, alarm="warm")
     with refused(Code.SERIES_IS_PRIVATE):
         ward.run(make_case(ward.mirror, GUEST, request))
+
+
+@pytest.mark.parametrize("twin_id", ["closed", "erased"])
+def test_an_owner_cannot_take_away_the_evidence_of_a_public_excursion(
+    ward: Rig, lake, verifiers, twin_id
+):
+    rule = "edition 2 when telemetry.heat > 8 for 30m then raise warm"
+    ward.write(op.create_twin(twin_id), *adopted(definition(rule, twin_id, f'twin "{twin_id}"')))
+    heat = [(START_US + n * HOUR_US // 6, 12.5 if 8 <= n < 13 else 5.0) for n in range(24)]
+    ward.write(op.record(twin_id, {"heat": heat}))
+    ward.write(op.bind_series(twin_id, ["heat"], [f"identity:{NURSE}"]))
+    ward.ledger.twins.record(twin_id, {"heat": [(heat[10][0] + 1, EARLY)]})
+    if twin_id == "erased":
+        ward.write(op.erase_series(twin_id, ["heat"]))
+    ward.run(lake.wait_for_height(ward.ledger.linearize()))
+    ward.wait_for(ward.ledger.linearize())
+    request = CaseRequest(twin_id, START_US, START_US + 4 * HOUR_US, alarm="warm")
+    proof = ward.run(make_case(ward.mirror, GUEST, request)).proof
+    assert [*map(tuple, proof.proven.claim.facts["readings"])] == heat
+    assert "50 minutes, peak 12.5" in proof.proven.summary[0]
+    assert (proof.proven.is_complete, values_in(proof)) == (False, [])
+    file = ProofFile(twin_id, proof.raw, proof.proven.chain_id)
+    assert verifiers.agreed([file]) == {"PROVEN": 1}
