@@ -18,7 +18,7 @@ STAFF = {
 
 @pytest.fixture(scope="package")
 def approving(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Layout]:
-    with running_devnet(tmp_path_factory.mktemp("approvals") / "net", 2) as devnet:
+    with running_devnet(tmp_path_factory.mktemp("approvals") / "net", 2, protocol=2) as devnet:
         asyncio.run(_admit_staff(devnet.layout))
         yield devnet.layout
 
