@@ -88,8 +88,7 @@ class Matching:
     def is_news(self, match: Match, free_us: int) -> bool:
         """Returns whether an episode without a firing is under the rule, past any dead time."""
         track, condition, it = self.track, self._condition, match.anchor
-        heard = min(each.heard_height for each in (it, *within(self.recorded, *it.span)))
-        if it.to_us <= free_us or (0 < track.until_height <= heard and not self._was_heard(it)):
+        if it.to_us <= free_us or not self._was_heard(it):
             return False
         if match.removal and match.removal.height < track.since_height:
             return False
@@ -118,13 +117,26 @@ class Matching:
             return self._past.had_reading_in(it, term)
         return False
 
-    def _was_heard(self, it: Episode) -> bool:
-        """Returns whether a term that has ended had a reading of an episode, if not of its ends."""
-        with self._past.reading():
-            return self._condition.has_samples and self._past.had_reading(
-                it, self.track.until_height
-            )
-        return False
+    def _was_heard(self, it: Episode) -> bool | None:
+        """Returns whether a reading of an episode came before its rule ended; None in doubt.
+
+        That includes a reading which a later correction has cut off.
+        """
+        heard = min(each.heard_height for each in (it, *within(self.recorded, *it.span)))
+        if not 0 < self.track.until_height <= heard:
+            return True
+        return self._condition.has_samples and self._search_heard(it)
+
+    def _search_heard(self, it: Episode) -> bool | None:
+        past, until_height = Past(self.table, self.track), self.track.until_height
+        with past.reading():
+            if past.had_reading(it, until_height):
+                return True
+            undone = past.undo(*it.span, after=until_height - 1) if self.track.is_corrected else ()
+            for _, before in undone:
+                if any(past.had_reading(each, until_height) for each in before):
+                    return True
+        return False if past.is_complete else None
 
     def _lasts_into_term(self, it: Episode) -> bool:
         second, since_height = self._condition.rule.second, self.track.since_height
@@ -167,11 +179,13 @@ class Matching:
                 after = before
         return False if past.is_complete else None
 
-    def is_before_rule(self, match: Match, row: Alarm) -> bool:
-        """Returns whether late readings have ended a row's episode before the rule could apply."""
+    def is_outside_term(self, match: Match, row: Alarm) -> bool:
+        """Returns whether late readings have left only an episode from before or after the rule."""
         it = match.anchor
         if self._is_earlier(row):
             return False
+        if not match.firings and self._was_heard(it) is False:
+            return True
         if match.firings or it.height >= self.track.since_height or self.is_news(match, 0):
             return False
         if self._has_earlier_row(it):

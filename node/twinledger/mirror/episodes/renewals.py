@@ -110,7 +110,7 @@ def _renew(matching: Matching) -> None:
         time_us = END_US if row.state == AlarmState.PENDING else row.time_us
         near = matching.near(row.from_us, row.to_us, time_us)
         near = near or matching.survivors(row.from_us, row.to_us)
-        if near := [it for it in near if not matching.is_before_rule(it, row)]:
+        if near := [it for it in near if not matching.is_outside_term(it, row)]:
             near[0].rows.append(row)
         elif row.state != AlarmState.PENDING:
             result.append((_without_episode(matching, row, None), []))

@@ -159,6 +159,27 @@ def test_an_ended_rule_has_no_alarm_of_readings_from_before_and_after_it_alone(b
     assert figures == {"late": [], "corrected": [], "within": [(7, 25, 12.0)]}
 
 
+@pytest.mark.parametrize("box", [False, *only_full([True])], indirect=True)
+def test_after_a_rule_has_ended_a_late_reading_takes_its_alarm_back_but_no_correction(box):
+    term = [
+        (6, "send", "heat", [(5, 4.0)]),
+        (12, "change", "heat", 5, 4.0, 9.0),
+        (34, "disable", 1),
+    ]
+
+    def story(value, *corrections):
+        late = 39, "send", "heat", [(7, value), (22, 14.0), (38, 4.0)]
+        return Story(f"{HOT} for 10m", [*term, late, *corrections])
+
+    stories = {"short": story(7.0), "corrected": story(9.0, (45, "change", "heat", 7, 9.0, 4.0))}
+    play(box, stories, box.settle)
+    live = listed(box, stories)
+    box.rebuild()
+    assert listed(box, stories) == live
+    figures = {name: [it.figures for it in own] for name, own in live.items()}
+    assert figures == {"short": [], "corrected": [(22, 34, 14.0)]}
+
+
 @pytest.mark.full
 def test_no_mirror_lacks_an_excursion_across_new_versions_and_pauses(mirrors):
     def span(alarm):
