@@ -83,7 +83,7 @@ class Comparison:
             alarms.follow(twin.series[RULED], steps.rule_of(twin), steps.number, steps.now_us)
 
     def compare(self, *, everything: bool = False) -> None:
-        """Asks all members about the step's own series, and one in turn about the rest."""
+        """Asks again whatever the last step can have changed, and searches all files."""
         steps, members = self.steps, self.companies.members
         questions = [
             (member, twin, name)
@@ -91,9 +91,7 @@ class Comparison:
             for twin in steps.twins
             for name, series in twin.series.items()
             if series.samples
-            if everything
-            or series in steps.touched
-            or member == members[steps.number % len(members)]
+            if everything or series in steps.touched or member == steps.restarted
         ]
         for question in questions:
             self._compare(self._node, *question)

@@ -37,7 +37,11 @@ def _subjects(readers):
 
 
 class Steps:
-    """`twins` and `rules` are the model's. `touched` are the series that the last step concerns."""
+    """`twins` and `rules` are the model's.
+
+    `touched` are the series that the last step concerns, and `restarted` is the member whose node
+    or mirror it has started again, if any.
+    """
 
     def __init__(self, companies: Companies, chance: Random, focus: int) -> None:
         """Steps go `focus` times as often to the first twin, and to the series with rules."""
@@ -60,7 +64,7 @@ class Steps:
 
     def pass_time(self):
         """No step takes an hour, so each has the same samples before and after it in every run."""
-        self.number += 1
+        self.number, self.restarted = self.number + 1, None
         self.touched = [series for twin in self.twins for series in twin.series.values()]
         self.now_us += self.chance.choice([12, 13, 17, 30, 90]) * GRID_US
         epoch = datetime.fromtimestamp(0, UTC)
@@ -223,7 +227,7 @@ class Steps:
         cases = [(it,) for it in self.twins if self._is_member(it.owner)]
         if not (case := self._pick([it for it in cases if not self.rule_of(*it)] or cases)):
             return None
-        self.touched = [it.series[RULED] for it in self.twins]
+        self.touched = [it.series[RULED] for it in self.twins if it.owner == case[0].owner]
         return self._accept(case[0].owner, case[0].model)
 
     def _accept(self, member, version):
@@ -350,6 +354,7 @@ class Steps:
         if not owners:
             return None
         self.doing = f"{owners} seal"
+        self.touched = [it for _, _, it in self._series() if it.periods]
         for owner in owners:
             done = self.companies.command(owner, "mirror", "seal", "--wait", 60)
             assert done.exit_code == 0, done.output
@@ -362,7 +367,7 @@ class Steps:
         return self.doing
 
     def restart_node(self):
-        member = self._other()
+        member = self.restarted = self._other()
         self.doing = f"{member} restarts its node"
         self.companies.stop_node(member)
         self._meanwhile(self.unshare, self.erase, self.sell, self.migrate)
@@ -371,7 +376,7 @@ class Steps:
 
     def restart_mirror(self):
         """A new mirror could not get pruned blocks."""
-        member = self.chance.choice(MIRRORED)
+        member = self.restarted = self.chance.choice(MIRRORED)
         lost = self.chance.choice(["nothing", "its lake", *["everything"] * (not self.is_pruned)])
         self.doing = f"{member} restarts its mirror, which has lost {lost}"
         self.companies.stop_mirror(member, lost)
@@ -381,7 +386,7 @@ class Steps:
         return self.doing
 
     def _meanwhile(self, *steps):
-        doing, touched = self.doing, self.touched
+        doing, touched = self.doing, []
         if self.chance.random() < 0.6 and (done := self.chance.choice(steps)()):
-            doing += f". Meanwhile {done}"
+            doing, touched = f"{doing}. Meanwhile {done}", self.touched
         self.doing, self.touched = doing, touched

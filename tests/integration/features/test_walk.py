@@ -67,6 +67,9 @@ def walk(folder, seed, plan, focus=4):
                     comparison.compare()
                 elif not taken[kind] and plan.count(kind) < 4:
                     plan.append(kind)
+            kind = "the last comparison"
+            comparison.follow()
+            comparison.compare(everything=True)
         except BaseException as error:
             where = f"step {len(log)}, {kind}: {comparison.asking}"
             head = f"Seed {seed} fails at {where}. Day 0 begins at {steps.start_us}."
