@@ -75,6 +75,9 @@ def downgrade(url: str, version: int) -> None:
 
 
 def _undoing(version: int, is_sqlite: bool) -> Iterator[str]:
+    if version == 14:
+        yield "DROP VIEW v_legs"
+        yield f"CREATE {view_definition('v_legs', v14._VIEWS['v_legs'], sqlite=is_sqlite)}"
     later_views = {14: v14._VIEWS, 13: v13._VIEWS}
     for later in range(14, max(version, 9), -1):
         yield from (f"DROP VIEW {name}" for name in reversed(later_views.get(later, {})))

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Row, Select, func, select
+from sqlalchemy import Row, Select, func, or_, select
 
 from twinledger.client import Proof
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -18,6 +18,7 @@ from twinledger.mirror.cases.draft import Draft, Piece
 from twinledger.mirror.cases.private_series import AskNode
 from twinledger.mirror.cases.request import Case, CaseNotes
 from twinledger.mirror.cases.scope import Scope, event_time
+from twinledger.mirror.database import schema
 from twinledger.mirror.episodes.lookups import height_at
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.past.prover import Prover
@@ -29,10 +30,11 @@ from twinledger.proofs.checking.custody import ENTRIES_MAX
 from twinledger.proofs.claims import ExcursionClaim, SeriesClaim, StatedEpisode
 from twinledger.proofs.clauses import Clause
 from twinledger.proofs.excursions.insertions import late_hours
+from twinledger.proofs.excursions.legs import EVENT_KINDS
 from twinledger.proofs.excursions.readings import READINGS_MAX, Reading, encode_readings
 from twinledger.proofs.excursions.withheld import is_younger, overhang_keys
 from twinledger.proofs.series.scope import Scope as Hours
-from twinledger.twins.custody import custody_key, entry_key
+from twinledger.twins.custody import CustodyEntry, custody_key, entry_key
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.rules.binding import followed_key
 from twinledger.twins.rules.deciding import leaf_keys
@@ -290,28 +292,42 @@ class _Building:
         self._last.present.extend(entry_key(self._id, it) for it in numbers)
         first = entries[0] if entries and entries[0].origin.height <= newest else None
         if first is None:
-            self._add_owners(self._period[1], newest + 1)
+            self._add_owners(self._period[1], newest + 1, 0)
         elif first.since_us > self._period[0]:
-            self._add_owners(min(first.since_us, self._period[1]), first.origin.height)
+            until_us = min(first.since_us, self._period[1])
+            self._add_owners(until_us, first.origin.height, self._version_of(first))
 
-    def _add_owners(self, until_us: int, end_height: int) -> None:
+    def _version_of(self, entry: CustodyEntry) -> int:
+        """Returns the twin's version with its first entry; 0 if the mirror lacks that block."""
+        query = select(func.min(schema.updates.c.version)).filter_by(
+            twin_id=self._id,
+            height=entry.origin.height,
+            transaction_index=entry.origin.index,
+            kind=EVENT_KINDS[entry.kind].value,
+        )
+        return int(self._view.rows(query)[0][0] or 0)
+
+    def _add_owners(self, until_us: int, end_height: int, end_version: int) -> None:
         opening = min([height_at(self._view, self._period[0]), *self._wanted])
         if (creation := self._update(1)) and creation.height > opening:
             opening = creation.height
             self._draft.insist(self._receipt(creation))
         self._add_state(opening)
         update = readable.updates(self._view, self._id)
-        query = select(update.c.version, event_time(update), update.c.block_time_us).where(
+        times = event_time(update), update.c.block_time_us
+        query = select(update.c.version, update.c.height, *times).where(
             update.c.kind == EventKind.TWIN_TRANSFERRED.value,
             update.c.height > opening,
-            update.c.height < end_height,
+            or_(update.c.height < end_height, update.c.version < end_version),
         )
         sales = self._view.rows(query.order_by(update.c.version).limit(_SALES_MAX + 1))
         before = update.c.height <= end_height  # the first entry's own receipt ends the run
-        for count, (version, *times_us) in enumerate(sales):
+        for count, (version, height, *times_us) in enumerate(sales):
             if count == _SALES_MAX:
                 raise _too_large(f"over {_SALES_MAX} sales")
             self._add_sale(version)
+            if height == end_height and (entered := self._update(end_version)):
+                self._draft.insist(self._receipt(entered))  # it shows which came first
             if min(times_us) >= until_us:
                 before = update.c.version < version
                 break

@@ -42,10 +42,15 @@ _AFFECTED: Final = """u.twin_id, u.version, u.kind, f.height, f.transaction_inde
         FROM v_corrected_firings f"""
 _SPAN: Final = "TIME(from_us) AS from_time, TIME(to_us) AS to_time, from_us, to_us"
 _BEFORE_ENTRY: Final = """EXISTS (SELECT 1 FROM changes n
-                WHERE n.twin_id = o.twin_id AND n.key = 'owner' AND n.version > o.version
-                AND (n.height, coalesce(n.transaction_index, 0))
-                    <= (e.height, e.transaction_index))"""
-"""Whether the next sale precedes the twin's first entry. A later one moved no thing by itself."""
+                WHERE n.twin_id = o.twin_id AND n.key = 'owner' AND n.version {} o.version
+                AND ((n.height, coalesce(n.transaction_index, 0)) < (e.height, e.transaction_index)
+                    OR n.height = e.height AND n.text = e.giver
+                    AND coalesce(n.transaction_index, 0) = e.transaction_index))"""
+"""Whether a sale precedes the twin's first entry. A later one moved no thing by itself.
+
+With `>=` it is the sale `o`, and with `>` the next. In the entry's own transaction, those came
+first that lead to its giver.
+"""
 
 VIEWS: Final = {
     "samples": """twin_id, series, time_us, version, position, type,
@@ -202,7 +207,7 @@ VIEWS: Final = {
     "v_legs": f"""twin_id, member, {_SPAN}, kind, entry, giver, note, reservation, photo,
         photo_version, container, report, exact, authors, height FROM (
         SELECT o.twin_id, owner AS member, from_us,
-            CASE WHEN to_us < since_us AND {_BEFORE_ENTRY} THEN to_us
+            CASE WHEN to_us < since_us AND {_BEFORE_ENTRY.format(">")} THEN to_us
                 ELSE coalesce(since_us, to_us) END AS to_us,
             CASE WHEN version = 1 THEN 'creation' ELSE 'sale' END AS kind,
             CAST(NULL AS BIGINT) AS entry, NULL AS giver, NULL AS note, NULL AS reservation,
@@ -210,7 +215,7 @@ VIEWS: Final = {
             exact OR coalesce(e.giver = owner, false) AS exact, o.authors, o.height
         FROM v_ownership o LEFT JOIN custody_entries e ON e.twin_id = o.twin_id AND e.number = 1
         WHERE since_us IS NULL OR from_us IS NULL OR from_us < since_us
-            AND (o.height, coalesce(o.transaction_index, 0)) <= (e.height, e.transaction_index)
+            AND {_BEFORE_ENTRY.format(">=")}
         UNION ALL SELECT twin_id, receiver, since_us, to_us, kind, number, giver, note, reservation,
             photo, photo_version, container, (SELECT r.kind FROM custody_entries r
                 WHERE r.twin_id = l.twin_id AND r.kind IN ('lost', 'unanswered')

@@ -161,7 +161,7 @@ def _owner_legs(rows: Sequence[Any], first_entry: Any = None) -> Iterator[Leg]:
             from_us = max(from_us, INT_MIN if leg.from_us is None else leg.from_us)
             if row.copied_at_height is not None:
                 leg = replace(leg, exact=bool(first_entry and first_entry.giver == leg.member))
-        if from_us is not None and first_entry and not _is_before(row, from_us, first_entry):
+        if from_us is not None and first_entry and not _is_before(row, from_us, first_entry, rows):
             break
         if leg is not None:
             yield replace(leg, to_us=from_us)
@@ -171,10 +171,21 @@ def _owner_legs(rows: Sequence[Any], first_entry: Any = None) -> Iterator[Leg]:
         yield leg
 
 
-def _is_before(sale: Any, from_us: int, entry: Any) -> bool:
-    """A sale after a twin's first entry moved no thing by itself, whatever time it states."""
-    position = sale.height, sale.transaction_index or 0
-    return bool(from_us < entry.since_us and position <= (entry.height, entry.transaction_index))
+def _is_before(sale: Any, from_us: int, entry: Any, sales: Sequence[Any]) -> bool:
+    """A sale after a twin's first entry moved no thing by itself, whatever time it states.
+
+    Within the entry's own transaction, those came first that lead to its giver.
+    """
+    if from_us >= entry.since_us or _position(sale) > _position(entry):
+        return False
+    return _position(sale) < _position(entry) or any(
+        it.version >= sale.version and _position(it) == _position(entry) and it.text == entry.giver
+        for it in sales
+    )
+
+
+def _position(row: Any) -> tuple[int, int]:
+    return row.height, row.transaction_index or 0
 
 
 def tenures(view: View, twin_ids: Sequence[str], holder: Holder) -> dict[str, list[Tenure]]:

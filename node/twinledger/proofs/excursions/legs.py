@@ -9,7 +9,7 @@ from twinledger.ledger.receipt import EventKind
 from twinledger.proofs.checking.custody import run_of_entries
 from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.claims import ExcursionClaim
-from twinledger.proofs.excursions.records import Records, State
+from twinledger.proofs.excursions.records import Happened, Records, State
 from twinledger.proofs.series.excerpts import require
 from twinledger.twins.custody import (
     CustodyEntry,
@@ -20,6 +20,14 @@ from twinledger.twins.custody import (
 )
 
 OWNER: Final = "owner"
+EVENT_KINDS: Final = {
+    CustodyKind.HAND_OVER: EventKind.TWIN_HANDED_OVER,
+    CustodyKind.SALE: EventKind.TWIN_TRANSFERRED,
+    CustodyKind.LOST: EventKind.CUSTODY_REPORTED,
+    CustodyKind.UNANSWERED: EventKind.CUSTODY_REPORTED,
+    CustodyKind.TAKE_OVER: EventKind.TWIN_HANDED_OVER,
+}
+"""The event that comes with each kind of entry."""
 _SALE_AND_BACK: Final = 2
 """The updates that it takes. A single sale would show in the next state."""
 
@@ -85,6 +93,15 @@ def _unshown(records: Records, until_version: int) -> int:
     return until_version - first - 1 - sum(first < it < until_version for it in versions)
 
 
+def _before(records: Records, entry: CustodyEntry) -> list[Happened]:
+    """Returns the events before an entry's own; without its receipt, those of earlier blocks."""
+    own = entry.origin.transaction_id, EVENT_KINDS[entry.kind]
+    for count, it in enumerate(records.events):
+        if (it.transaction_id, it.event.kind) == own:
+            return records.events[:count]
+    return [it for it in records.events if it.header.height < entry.origin.height]
+
+
 def _owners(
     claim: ExcursionClaim, records: Records, entry: CustodyEntry | None
 ) -> tuple[list[Leg], int]:
@@ -99,8 +116,9 @@ def _owners(
     require(is_new or first.header.time_us <= claim.from_us, "it lacks the owner at its beginning")
     until_us = min(entry.since_us, claim.to_us) if entry else claim.to_us
     end = entry.origin.height if entry else records.last.header.height + 1
-    sales = [it for it in records.events if it.event.kind is EventKind.TWIN_TRANSFERRED]
-    sales = [it for it in sales if first.header.height < it.header.height < end]
+    earlier = _before(records, entry) if entry else records.events
+    sales = [it for it in earlier if it.event.kind is EventKind.TWIN_TRANSFERRED]
+    sales = [it for it in sales if first.header.height < it.header.height]
     legs = [Leg(first.twin.owner, claim.from_us, OWNER)]
     for state in later:
         while sales and sales[0].header.height <= state.header.height:

@@ -452,6 +452,24 @@ def test_the_values_that_came_along_with_a_sale_are_named(trips, answer):
     assert further in case.notes.discloses
 
 
+@pytest.mark.parametrize("is_one_transaction", [True, False])
+@pytest.mark.parametrize("giver", ["polar", "utility"])
+def test_a_sale_in_the_block_of_the_first_hand_over_counts_if_it_comes_first(
+    trips, answer, giver, is_one_transaction
+):
+    trips.log(box := trips.box(f"{giver}-{is_one_transaction}".lower()), ("09:40", "10:30"))
+    sale = op.transfer_twin(box, "polar")
+    sale.transfer_twin.observed_at_us = at("08:00")
+    handing = op.hand_over(box, giver, "swift", at=Timestamp(at("10:00")))
+    both = [sale, handing] if giver == "polar" else [handing, sale]
+    signers = [admin("utility"), admin("polar"), admin("swift")]
+    parts = [both] if is_one_transaction else [[it] for it in both]
+    trips.append(*(trips.sign(*it, by=signers) for it in parts))
+    case = trips.evidence(box, at("09:00"), at("11:00"), by="polar/admin")
+    assert f"It began with {giver}" in answer(case)
+    assert "SENDER'S WORD" not in answer(case)
+
+
 def test_a_first_report_that_is_dated_before_a_sale_begins_the_buyers_leg(trips, answer):
     trips.log(trips.box("reported"), ("09:40", "10:30"))
     trips.sell("reported", "utility", "polar", at("09:30"))

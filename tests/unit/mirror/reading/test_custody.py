@@ -60,6 +60,24 @@ def test_a_twin_is_with_its_owner_of_each_time_until_it_is_handed_over(box):
     assert box.rows("SELECT custodian, report FROM v_custodians") == [("utility", "lost")]
 
 
+def test_a_sale_in_the_transaction_of_the_first_hand_over_moves_a_thing_only_if_it_comes_first(
+    database_url, tmp_path, request
+):
+    request.addfinalizer((box := Carried(database_url, tmp_path / "mirror")).close)
+    box.run(op.create_twin("crate"))
+    sales = {it: op.transfer_twin(it, "maker") for it in ("box", "crate")}
+    for sale in sales.values():
+        sale.transfer_twin.observed_at_us = at(10)
+    box.run(sales["box"], handing("box", "maker", "utility", observed_at_us=at(40)), by=BOTH)
+    box.run(handing("crate", "utility", "maker", observed_at_us=at(40)), sales["crate"], by=BOTH)
+    box.writer.close()
+    downgrade(database_url, 14)
+    box.writer = Writer(box.database, box.chain.genesis.chain_id)
+    assert [box.query(twins.get, it, time_us=at(20)).custodian for it in sales] == [*OTHER.values()]
+    for name in sales:
+        _compare(box, name)
+
+
 def test_a_property_called_custodian_keeps_its_filter(box):
     box.run(op.create_twin("crate", set={"custodian": "maker"}))
     box.hand(0)

@@ -1,5 +1,6 @@
 /** Who had the twin throughout a period: its entries of custody, and before those its owners. */
 
+import { equal } from "../../core/bytes.js";
 import { errorsAs } from "../../core/errors.js";
 import { need } from "../series/records.js";
 import { fields, int, stored } from "../shapes.js";
@@ -10,6 +11,13 @@ import type { CustodyEntry, Leg } from "./result.js";
 
 /** The updates that it takes. A single sale would show in the next state. */
 const SALE_AND_BACK = 2;
+const EVENT_KINDS = {
+  "hand-over": "TWIN_HANDED_OVER",
+  sale: "TWIN_TRANSFERRED",
+  "take-over": "TWIN_HANDED_OVER",
+  lost: "CUSTODY_REPORTED",
+  unanswered: "CUSTODY_REPORTED",
+};
 const PLAIN = { isTaken: false, isProven: true };
 
 /** Returns the legs of the period, and the entries in the file; or throws PROOF_STATE. */
@@ -57,6 +65,14 @@ function unshown({ states: [{ twin }], events }: Records, untilVersion: bigint):
   return untilVersion - twin.version - 1n - BigInt(shown.length);
 }
 
+/** Returns the events before an entry's own; without its receipt, those of earlier blocks. */
+function before({ events }: Records, { kind, origin }: CustodyEntry): Records["events"] {
+  const own = events.findIndex(
+    (it) => it.event.kind === EVENT_KINDS[kind] && equal(it.transactionId, origin.transactionId),
+  );
+  return own < 0 ? events.filter((it) => it.header.height < origin.height) : events.slice(0, own);
+}
+
 /**
  * Returns the legs before the first entry, and a version from which no sale changes them.
  *
@@ -71,9 +87,8 @@ function owners(claim: Claim, records: Records, entry: CustodyEntry | undefined)
   need(isNew || timeUs <= claim.fromUs, "it lacks the owner at its beginning");
   const untilUs = entry ? least(entry.sinceUs, claim.toUs) : claim.toUs;
   const end = entry?.origin.height ?? records.last.header.height + 1n;
-  let sales = records.events.filter(
-    (it) =>
-      it.event.kind === "TWIN_TRANSFERRED" && height < it.header.height && it.header.height < end,
+  let sales = (entry ? before(records, entry) : records.events).filter(
+    (it) => it.event.kind === "TWIN_TRANSFERRED" && height < it.header.height,
   );
   let leg: Leg = {
     custodian: first.twin.owner,
