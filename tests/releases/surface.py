@@ -38,8 +38,25 @@ Surface = dict[str, set[str]]
 Entries = Iterator[tuple[str, Iterable[str]]]
 
 _CLIENTS = Path(__file__).resolve().parents[2] / "proto" / "clients"
-_INTERNAL_PARAMETERS = {"session", "sender", "wrapped"}
+_INTERNAL_PARAMETERS = {"session", "sender", "wrapped", "writer"}
 """A class that is made from one of these is made by the SDK alone."""
+_INTERNAL_MEMBERS = {
+    "CollectionStatement": "sign",
+    "CustodyEntry": "decode encode",
+    "FileAnswer": "is_mere_blank",
+    "FileQuestion": "depends_on of",
+    "Gap": "of_hours",
+    "Growth": "from_message",
+    "HeldSeries": "from_message",
+    "PrivateSeries": "decode encode read slots",
+    "SeriesBinding": "is_held_by is_read_by lost_by",
+    "TwinCondition": "from_message",
+    "WritePlan": "meant",
+}
+"""The members that serve only the product itself."""
+_INTERNAL_TABLES = re.compile(
+    r"episode.*|version_checkpoints|version_summaries|tree_pages|lake_files|moved_stretches"
+)
 
 
 def _commands(command: click.Command, subject: str) -> Entries:
@@ -99,9 +116,10 @@ def _class(kind: Any, subject: str, attributes: Iterable[str] = ()) -> Entries:
         yield subject, [*values, *(f"{k}={v}" for k, v in values.items() if k != v)]
         return
     bases = [each for each in kind.__mro__ if _is_ours(each)]
-    names = _public({*attributes, *(name for each in bases for name in vars(each))})
-    fields = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
-    yield subject, [*names, *_public(each.name for each in fields)]
+    internal = set(_INTERNAL_MEMBERS.get(kind.__name__, "").split())
+    names = _public({*attributes, *(name for each in bases for name in vars(each))} - internal)
+    annotated = {name for each in bases for name in inspect.get_annotations(each)}
+    yield subject, [*names, *_public(annotated - internal)]
     is_made_by_users = any("__init__" in vars(each) for each in bases)
     if is_made_by_users and not _INTERNAL_PARAMETERS & inspect.signature(kind).parameters.keys():
         yield f"{subject}()", _parameters(kind)
@@ -188,12 +206,18 @@ def _tables() -> Entries:
         for each in Path(folder).rglob("*.sqlite"):
             with closing(sqlite3.connect(each)) as connection:
                 rows += connection.execute(query).fetchall()
-    yield from ((f"sql {table}", [column]) for table, column in rows)
+    yield from (
+        (f"sql {table}", [column])
+        for table, column in rows
+        if not _INTERNAL_TABLES.fullmatch(table)
+    )
 
 
 def _settings() -> Entries:
     import twinledger.client
-    from twinledger.connectors.mqtt.settings import Settings
+    from twinledger.connectors.kafka import settings as kafka
+    from twinledger.connectors.mqtt import settings as mqtt
+    from twinledger.connectors.opcua import settings as opcua
     from twinledger.exchange.tables.mapping import TableMapping
     from twinledger.node.configuration import Configuration
     from twinledger.portal.public.settings import PublicSettings
@@ -202,7 +226,8 @@ def _settings() -> Entries:
 
     yield "settings mapping", [each.name for each in dataclasses.fields(TableMapping)]
     of_mirrors = {"public": PublicSettings, "sso": sso.Configuration, "webhook": Entry}
-    for file, model in {"node": Configuration, "mqtt": Settings, **of_mirrors}.items():
+    of_connectors = {"kafka": kafka.Settings, "mqtt": mqtt.Settings, "opcua": opcua.Settings}
+    for file, model in {"node": Configuration, **of_connectors, **of_mirrors}.items():
         schema = model.model_json_schema()
         for name, table in {"": schema, **schema.get("$defs", {})}.items():
             required = [f"!{key}" for key in table.get("required", ())]

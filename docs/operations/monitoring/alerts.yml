@@ -62,7 +62,7 @@ groups:
         annotations:
           summary: The mirror cannot replay an old block. `twinledger mirror status` says why.
       - alert: TwinledgerPrivateSamples
-        expr: twinledger_mirror_lake_problem == 1 or twinledger_mirror_lake_disputed > 0
+        expr: twinledger_mirror_private_problem == 1 or twinledger_mirror_private_disputed > 0
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -58,7 +58,7 @@ twinledger alarm close pump-7 overheated --through 12 --reason "fan replaced" --
     " stay open. Without it, all are closed.",
 )
 @click.option(
-    "--seen",
+    "--seen-at",
     "seen_us",
     callback=time_of,
     metavar="TIME",

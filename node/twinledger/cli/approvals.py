@@ -44,7 +44,12 @@ from twinledger.client import (
 )
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.reading import SIGNATURES_MISSING
-from twinledger.client.internal.writing import alarm_sentences, buyers_by_admin, limit_sentences
+from twinledger.client.internal.writing import (
+    Seen,
+    alarm_sentences,
+    buyers_by_admin,
+    limit_sentences,
+)
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -164,7 +169,7 @@ def show(number: int, full: bool, connection: Connection, files: Files) -> None:
         texts: dict[str, object] = {"rules": [*rules.values()]} if rules else {}
         if inspection.conditions:
             texts["mirror_alarms"] = inspection.mirror_alarms
-            texts["seen"] = inspection.alarm_height
+            texts["seen"] = str(inspection.seen)
         print_json(to_json(approval) | {"preview": preview} | texts | warnings_json([]))
         return
     print_inspection(inspection, full=full)
@@ -179,22 +184,29 @@ def _approving(approval: Approval, inspection: Inspection) -> str:
     """Returns the command that approves what was printed."""
     values = {"number": approval.number, "hash": approval.hash.hex()}
     if inspection.conditions:
-        return next_command(Step.ACCEPT_TWIN, **values, height=inspection.alarm_height)
+        return next_command(Step.ACCEPT_TWIN, **values, seen=str(inspection.seen))
     return next_command(Step.APPROVE, **values)
 
 
+def _seen_of(_context: click.Context, _option: click.Parameter, text: str | None) -> Seen | None:
+    seen = None if text is None else Seen.parse(text)
+    if text is not None and seen is None:
+        raise click.BadParameter("copy it from `approval show`.")
+    return seen
+
+
 def _seen_height(
-    approval: Approval, inspection: Inspection, seen: int | None, member: str
+    approval: Approval, inspection: Inspection, seen: Seen | None, member: str
 ) -> int | None:
     """Returns up to which block a receiver has seen the alarms; on a terminal it can say so now."""
     is_taken = any(each.hand_over.receiver == member for each in approval.operations)
     if seen is None and not is_taken:
         return None
-    if inspection.alarm_height <= (seen or 0):
-        return seen or 0
+    if inspection.is_covered_by(seen):
+        return seen.height if seen else 0
     if sys.stdin.isatty() and not wants_json():
         confirm("Accept it with these open alarms?", "signed")
-        return inspection.alarm_height
+        return inspection.seen.height
     alarms = " ".join(inspection.alarm_lines).removesuffix(".")
     advice = f"Nothing was signed. To accept it as it is: `{_approving(approval, inspection)}`."
     advice += " Add --reservation TEXT to record an objection, or decline it."
@@ -343,9 +355,9 @@ def _seat_row(seat: Seat) -> tuple[object, ...]:
 @rare_option("--force", is_flag=True, help="Revoke an identity although a sign-off needs it.")
 @click.option(
     "--seen",
-    type=click.IntRange(0, 2**63 - 1),
-    metavar="HEIGHT",
-    help="From `approval show`: take the twin with the alarms that it printed, and no later one.",
+    callback=_seen_of,
+    metavar="SEEN",
+    help="From `approval show`: take the twin with the alarms that it printed, and no other.",
 )
 @click.option(
     "--reservation",
@@ -361,7 +373,7 @@ def approve(
     *,
     number: int,
     expected: str | None,
-    seen: int | None,
+    seen: Seen | None,
     full: bool,
     connection: Connection,
     files: Files,

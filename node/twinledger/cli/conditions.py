@@ -13,7 +13,7 @@ from twinledger.cli.shell.output import explains, print_sentence, print_table, t
 from twinledger.cli.shell.rendering import value_text
 from twinledger.client import Twin, TwinCondition
 from twinledger.client.internal.connection import warn
-from twinledger.client.internal.writing import alarm_sentences, limit_sentences
+from twinledger.client.internal.writing import Seen, alarm_sentences, digest_of, limit_sentences
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import twin_name
@@ -30,10 +30,12 @@ class Inspection:
 
     Attributes:
         mirror_alarms: The newest open alarm of each twin and name in the member's mirror.
+        digest: The hash of those.
     """
 
     conditions: Sequence[TwinCondition] = ()
     mirror_alarms: Sequence["RaisedAlarm"] = ()
+    digest: str = digest_of(())
 
     @property
     def alarm_lines(self) -> list[str]:
@@ -46,10 +48,14 @@ class Inspection:
         return lines
 
     @property
-    def alarm_height(self) -> int:
-        """The block of the newest open alarm; 0 if there is none."""
-        heights = [each.alarm_height for each in self.conditions]
-        return max([*heights, *(each.origin.height for each in self.mirror_alarms)], default=0)
+    def seen(self) -> Seen:
+        """What accepts these alarms and no other."""
+        return Seen(max((each.alarm_height for each in self.conditions), default=0), self.digest)
+
+    def is_covered_by(self, seen: Seen | None) -> bool:
+        """Returns whether it has no alarm beyond those that were shown earlier."""
+        is_known = not self.mirror_alarms or (seen is not None and seen.digest == self.digest)
+        return is_known and self.seen.height <= (seen.height if seen else 0)
 
 
 def inspection_of(
@@ -60,14 +66,16 @@ def inspection_of(
     if not conditions or not ("://" in files.database or Path(files.database).exists()):
         return inspection
     try:
-        return replace(inspection, mirror_alarms=_mirror_alarms(number, connection, files))
+        return Inspection(conditions, *_mirror_alarms(number, connection, files))
     except (LedgerError, ImportError) as error:
         reason = error.summary if isinstance(error, LedgerError) else "Its extra is not installed."
         warn([Finding("NOT_CHECKED", f"Your mirror's alarms could not be read. {reason}")])
         return inspection
 
 
-def _mirror_alarms(number: int, connection: Connection, files: Files) -> list["RaisedAlarm"]:
+def _mirror_alarms(
+    number: int, connection: Connection, files: Files
+) -> tuple[list["RaisedAlarm"], str]:
     from twinledger.cli.mirror.asking import mirror_reader
     from twinledger.mirror.alarms import offered_alarms
 
@@ -77,7 +85,8 @@ def _mirror_alarms(number: int, connection: Connection, files: Files) -> list["R
     if not offered:
         warnings = [f"Your mirror does not show approval {number}, so its alarms were not read."]
     warn(Finding("NOT_CHECKED", each) for each in warnings)
-    return [alarm for each in offered for alarm, _ in each.alarms]
+    alarms = [alarm for each in offered for alarm, _ in each.alarms]
+    return alarms, digest_of(offered_alarms.keys_of(offered))
 
 
 def print_inspection(inspection: Inspection, *, full: bool, brief: bool = False) -> None:

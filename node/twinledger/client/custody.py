@@ -135,7 +135,12 @@ class CustodyChanges:
         custody, changes = await handing_over(writer, request, signers, seconds)
         parts = tuple(each.hand_over.twin_id for each in changes[1:])
         result = HandOver(twin_id, custody.custodian, receiver, parts)
-        is_direct = bool(signers) or receiver == _own_member(writer)
+        is_direct = receiver in {_own_member(writer), *(it.partition("/")[0] for it in signers)}
+        if signers and not is_direct:
+            advice = "Hand it over without one. The offer asks everybody who must agree."
+            raise LedgerError(
+                Code.BAD_HAND_OVER, f"no second key is {receiver}'s", next_step=advice
+            )
 
         async def send(*, dry_run: bool) -> HandOver:
             if not is_direct:

@@ -141,7 +141,7 @@ async def endurance(folder: Path, scale: Scale) -> Named:
             memory.append(largest_mb("VmRSS"))
             click.echo(f"{delays[-1]:.1f} s, {memory[-1]:.0f} MB", err=True)
         for member in site.mirrors:
-            held = (await site.mirror_command(member, "status"))["lake"]["samples"]
+            held = (await site.mirror_command(member, "status"))["private_samples"]["samples"]
             if held != plant.sends * shape.width:
                 raise click.ClickException(f"the mirror of {member} has {held:,} samples")
         quarter, started = len(memory) // 4, time.monotonic()

@@ -24,11 +24,11 @@ def test_a_driver_is_stopped_by_an_alarm_and_accepts_with_a_reservation(site, bo
 
     site.client().twins.raise_event(box, "warm", 12.5)
     approving = "approval", "approve", number, *access(site, "polar/driver")
-    user.fail("ALARM_UNSEEN", *approving, "--seen", 0)
+    user.fail("ALARM_UNSEEN", *approving, "--seen", "0-0")
     stopped = user.fail("ALARM_UNSEEN", *approving)
     assert "open alarm warm" in stopped
     assert site.client().custody.get(box).custodian == "maker"
-    seen = re.search(r"--seen (\d+)", stopped)[1]
+    seen = re.search(r"--seen ([\w-]+)", stopped)[1]
     user.type(*approving, "--seen", seen, "--reservation", "warm\x1b[2J")
 
     refused = user.fail("NOT_CUSTODIAN", "twin", "hand-over", box, "swift", *access(site, "maker"))
@@ -41,7 +41,7 @@ def test_a_driver_is_stopped_by_an_alarm_and_accepts_with_a_reservation(site, bo
 def test_the_record_says_when_a_carrier_did_not_sign(site, box):
     user, maker = User(), access(site, "maker/dock")
     user.type("twin", "hand-over", box, "polar", "--also-sign", site.key_file("polar"), *maker)
-    reporting = "twin", "report", box, "lost", "--reason", "not on the truck", *maker
+    reporting = "twin", "report-custody", box, "lost", "--reason", "not on the truck", *maker
     assert "would be CUSTODY_REPORTED" in user.type(*reporting, "--dry-run")
     user.type(*reporting)
     assert "reports that polar has lost it" in user.type("twin", "custody", box, *maker)
@@ -52,6 +52,12 @@ def test_the_record_says_when_a_carrier_did_not_sign(site, box):
     assert "polar to swift, NOT signed by polar" in user.type("twin", "custody", box, *maker)
     custody = json.loads(user.type("twin", "custody", box, "--json", "--unverified", *maker))
     assert [each["kind"] for each in custody["entries"]] == ["hand-over", "lost", "take-over"]
+
+
+def test_a_second_key_that_is_not_the_receivers_is_refused_with_advice(site, box):
+    handing = "twin", "hand-over", box, "polar", *access(site, "maker")
+    refused = User().fail("BAD_HAND_OVER", *handing, "--also-sign", site.key_file("maker/dock"))
+    assert "no second key is polar's" in refused
 
 
 def test_an_approver_reads_that_a_grant_is_for_the_custodian(site, box):

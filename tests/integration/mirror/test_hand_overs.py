@@ -2,6 +2,7 @@
 
 # ruff: noqa: F811 - imported fixtures
 
+import json
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -12,6 +13,7 @@ import pytest
 import requests
 from playwright.sync_api import Page, expect
 
+from tests.support.cli.user import User
 from tests.support.execution.ruling import adopted
 from tests.support.mirror.acting import (
     PNG,
@@ -174,6 +176,23 @@ def test_an_alarm_that_only_the_mirror_knows_stops_a_signed_transaction_too(scen
     assert post().json()["code"] == post(seen=answer["seen"]).json()["code"] == "ALARM_UNSEEN"
     assert post(seen=carrier.ok(f"GET {path}")["condition"]["seen"]).ok
     assert post().ok, "a repetition gets its receipt"
+    assert scene.legs(box)[0]["member"] == "maintenance"
+
+
+def test_a_command_accepts_no_alarm_that_the_mirror_found_after_it_was_shown(scene):
+    box, mirror = scene.box("Crate"), scene.carrier.mirror
+    number = scene.offer(box).rpartition("/")[2]
+    scene.warm(box)
+    scene.write(op.raise_event(box, "dent", 1))
+    who = "--devnet", mirror.layout.path, "--as", mirror.admin
+
+    def seen(folder):
+        shown = aside(User().type, "approval", "show", number, *who, "--dir", folder, "--json")
+        return json.loads(shown)["seen"]
+
+    approving = "approval", "approve", number, *who, "--dir", mirror.folder, "--seen"
+    assert "worn" in aside(User().fail, "ALARM_UNSEEN", *approving, seen(mirror.keys))
+    aside(User().type, *approving, seen(mirror.folder))
     assert scene.legs(box)[0]["member"] == "maintenance"
 
 

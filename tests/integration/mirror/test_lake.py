@@ -27,7 +27,9 @@ def record(layout, *series):
 @pytest.mark.parametrize("rebuilds", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_a_mirror_takes_in_seals_and_erases(tmp_path, rebuilds, monkeypatch):
     def holds(count):
-        lake = json.loads(user.attempt("mirror", "status", "--json", *mirror.where).stdout)["lake"]
+        lake = json.loads(user.attempt("mirror", "status", "--json", *mirror.where).stdout)[
+            "private_samples"
+        ]
         return lake and (lake["samples"], lake["missing_segments"]) == (count, 0)
 
     user, upload = User(), tmp_path / "twinledger-import-of-a-killed-mirror"
@@ -45,7 +47,7 @@ def test_a_mirror_takes_in_seals_and_erases(tmp_path, rebuilds, monkeypatch):
         record(net.layout, "pulse", "weight")
         assert "are sealed" in user.type("mirror", "seal", *mirror.where)
         assert holds(2)
-        assert mirror.metric("mirror_lake_problem") == 0
+        assert mirror.metric("mirror_private_problem") == 0
         if rebuilds:
             until(lambda: len([*net.layout.path.rglob("*.item")]) == 1, "only the seal")
             mirror.stop(signal.SIGKILL)

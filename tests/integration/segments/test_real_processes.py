@@ -68,7 +68,7 @@ def test_nodes_and_mirrors_answer_as_a_plain_list_before_and_after_sealing(site)
                 check(history, READER)
             asyncio.run(site.mirror_command(sealer, "seal"))
     for member in clients:
-        lake = asyncio.run(site.mirror_command(member, "status"))["lake"]
+        lake = asyncio.run(site.mirror_command(member, "status"))["private_samples"]
         assert lake["disputed_days"] == lake["refused_segments"] == 0
 
 
@@ -132,7 +132,9 @@ def test_random_kills_while_sealing_and_erasing_lose_double_and_leak_nothing(sit
         site.clients[member].linearize()
         assert site.clients[member].twins.samples(twin, "state").values == expected
         until(lambda: mirrored(site, member, twin, "state") == sorted(expected), "all samples")
-        assert not asyncio.run(site.mirror_command(member, "status"))["lake"]["disputed_days"]
+        assert not asyncio.run(site.mirror_command(member, "status"))["private_samples"][
+            "disputed_days"
+        ]
 
     for member, twin in ((OWNER, "kept"), (READER, "kept"), (OWNER, "unshared")):
         check(member, twin)

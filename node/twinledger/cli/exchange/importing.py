@@ -91,7 +91,7 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
     callback=lambda _ctx, _option, texts: checked_readers(texts),
     metavar="READER",
     help="For IFC and Brick: attach the file itself, for your member and this reader, such as"
-    " member:contractor or everyone. Repeat it for more.",
+    " member:contractor. Repeat it for more.",
 )
 @click.option(
     "--party",

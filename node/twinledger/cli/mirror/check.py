@@ -98,7 +98,7 @@ def check_mirror(
         raise click.UsageError("--heights is for the lake; the database is checked whole.")
     if heights or only == "lake":
         if (tables := iceberg.check_part(files, chain_id, heights, repairs=repair)) is None:
-            raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake")
+            raise LedgerError(Code.CONFIG_INVALID, "this mirror has no lake of Iceberg tables")
         if wants_json():
             print_json({"iceberg": asdict(tables)})
     else:
@@ -138,7 +138,8 @@ def _check_database(
     if with_tables and not report.finding_count and report.height is not None:
         tables = _check_tables(files, chain_id, repair=repair)
     if wants_json():
-        parts = {name: asdict(it) for name, it in (("lake", lake), ("iceberg", tables)) if it}
+        both = ("private_samples", lake), ("iceberg", tables)
+        parts = {name: asdict(it) for name, it in both if it}
         print_json(_report_json(checked, result) | parts)
     print_warnings(warnings)
     if result.damaged_heights:

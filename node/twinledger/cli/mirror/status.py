@@ -61,7 +61,7 @@ class Status:
     webhooks: tuple[WebhookReport, ...] = ()
     public_url: str | None = None
     growth: Growth = field(default_factory=Growth)
-    lake: LakeReport | None = None
+    private_samples: LakeReport | None = None
     iceberg: TablesStatus | None = None
     alarms: EpisodesReport | None = None
     warnings: list[str] = field(default_factory=list)
@@ -85,7 +85,7 @@ def status(connection: Connection, files: Files) -> None:
         _add_database(report, database, connection.target.trusted.chain_id)
         _add_alarms(report, database, files.folder)
     report.warnings += report.iceberg.warnings(files.folder) if report.iceberg else []
-    report.lake, warnings = lake_status(files.folder)
+    report.private_samples, warnings = lake_status(files.folder)
     report.warnings += warnings
     _add_ledger(report, connection)
     if report.certified_height is not None and report.history_height is not None:
@@ -234,7 +234,11 @@ def _print(report: Status, *, sees_disk: bool) -> None:
             ("certified", _certified_text(report)),
             ("whole history", bodies),
             *_past_fields(report),
-            *([("private samples", lake_text(report.lake))] if report.lake else []),
+            *(
+                [("private samples", lake_text(report.private_samples))]
+                if report.private_samples
+                else []
+            ),
             *(tables_fields(report.iceberg) if report.iceberg else []),
             *([("alarms", _alarms_text(report.alarms, report.height))] if report.alarms else []),
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),

@@ -1,4 +1,4 @@
-"""`twinledger twin hand-over`, `twin custody` and `twin report`: who has a twin's thing."""
+"""`twinledger twin hand-over`, `twin custody` and `twin report-custody`: who has a twin's thing."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -203,7 +203,8 @@ def _what(entry: CustodyEntry) -> str:
 
 
 @exampled_command(
-    "report", example='twinledger twin report box-5 lost --reason "not on the truck" --devnet D'
+    "report-custody",
+    example='twinledger twin report-custody box-5 lost --reason "not on the truck" --devnet D',
 )
 @twin_argument
 @click.argument("fault", type=click.Choice([*_REPORTS]))
@@ -211,7 +212,7 @@ def _what(entry: CustodyEntry) -> str:
 @click.option("--at", callback=time_of, metavar="TIME", help="When it was noticed. [default: now]")
 @dry_run_option
 @writing_options
-def report(
+def report_custody(
     *, twin_id: str, fault: str, reason: str, at: int | None, dry_run: bool, connection: Connection
 ) -> None:
     """Records, as the owner, that the custodian has lost a twin's thing or does not answer.

@@ -77,7 +77,7 @@ COMMANDS: Final = {
     "relate": LazyCommand(
         "twins.writing", "Links one twin to another by a relationship NAME, such as feeds."
     ),
-    "report": LazyCommand(
+    "report-custody": LazyCommand(
         "twins.custody",
         "Records, as the owner, that the custodian has lost a twin's thing or does not answer.",
     ),

@@ -68,7 +68,7 @@ class Step(Enum):
     LIST_ALARMS = "alarm list --profile PROFILE"
     LIST_EPISODES = "alarm episodes RULE TWIN --profile PROFILE"
     CLOSE_ALARM = "alarm close TWIN EVENT --through VERSION --profile PROFILE"
-    CLOSE_SEEN_ALARM = "alarm close TWIN EVENT --through VERSION --seen TIME --profile PROFILE"
+    CLOSE_SEEN_ALARM = "alarm close TWIN EVENT --through VERSION --seen-at TIME --profile PROFILE"
 
     PUBLISH = "publish add MODEL --values VALUES --profile PROFILE"
     PUBLISH_LABELS = "publish labels MODEL --values VALUES --profile PROFILE"
@@ -83,7 +83,7 @@ class Step(Enum):
     LIST_APPROVALS = "approval list --profile PROFILE"
     SHOW_APPROVAL = "approval show NUMBER --profile PROFILE"
     APPROVE = "approval approve NUMBER --hash HASH --profile PROFILE"
-    ACCEPT_TWIN = "approval approve NUMBER --hash HASH --seen HEIGHT --profile PROFILE"
+    ACCEPT_TWIN = "approval approve NUMBER --hash HASH --seen SEEN --profile PROFILE"
 
     SUBMIT_OPERATIONS = "tx submit OPERATIONS_FILE --profile PROFILE"
     ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"

@@ -4,7 +4,7 @@ A receiver may not read such a twin yet. It gets the alarms that it would see as
 """
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final, NamedTuple
@@ -43,6 +43,11 @@ class Offered(NamedTuple):
     twin: TwinRecord
     rights: Visibility[StoredState]
     alarms: list[tuple[RaisedAlarm, int]]
+
+
+def keys_of(offered: Iterable[Offered]) -> list[tuple[str, str, int, int]]:
+    """Returns the twin, name, number and block of each alarm. Any further one changes these."""
+    return [(it.twin_id, it.name, n, it.origin.height) for x in offered for it, n in x.alarms]
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,7 +42,7 @@ from twinledger.portal.api import write_warnings
 from twinledger.portal.api.dependencies import Asker, read_body
 from twinledger.portal.api.responses import BYTES, JSON, describe, json_answer
 from twinledger.portal.api.schemas import schema_of
-from twinledger.portal.signing.conditions import Seen, check_posted
+from twinledger.portal.signing.conditions import check_posted, read_seen
 from twinledger.portal.web.errors import ErrorBody, body_of, status_of
 from twinledger.proofs import signed_transactions
 from twinledger.twins.access import READ_ALL
@@ -135,7 +135,9 @@ async def post_transaction(
         subjects = await asyncio.to_thread(access_log.subjects_of, operations)
         access_log.note(asker.request.scope, transaction=transaction.id.hex(), **subjects)
         ledger = await mirror.follower.ledger()
-        checking = partial(check_posted, mirror, asker.identity, authors, operations, Seen.of(seen))
+        checking = partial(
+            check_posted, mirror, asker.identity, authors, operations, read_seen(seen)
+        )
         alarms = await _guard(ledger, transaction, operations, checking)
         warnings, height = await _warnings(asker, operations)
         warnings += tuple(alarms)

@@ -85,7 +85,7 @@ def _of_lake(report: LakeReport, height: int) -> Iterator[Metric]:
         ("series_to_erase", "Series that are hidden but still in files.", report.series_to_erase),
         ("problem", "1 while its status names one.", report.problem is not None),
     ):
-        yield gauge(f"mirror_lake_{suffix}", text, value)
+        yield gauge(f"mirror_private_{suffix}", text, value)
 
 
 def _of_tables(report: TablesReport, height: int) -> Iterator[Metric]:

@@ -5,16 +5,14 @@ figures, and the alarms of private series and of totals. So both are asked, and 
 """
 
 import asyncio
-import hashlib
-import re
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from twinledger.client import Ledger, Operation, TwinCondition
 from twinledger.client.internal.connection import redirected, warn
-from twinledger.client.internal.writing import check_seen, sender_of
+from twinledger.client.internal.writing import Seen, check_seen, digest_of, sender_of
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
@@ -40,8 +38,6 @@ _CHECKING_S: Final = 15.0
 _POLL_S: Final = 0.1
 _POSTED_MAX: Final = 8
 """The approvals of one posted transaction that are checked."""
-_SEEN: Final = re.compile(r"([0-9]{1,18})-([0-9a-f]{16}|0)")
-_NO_ALARMS: Final = "0"
 _NO_NODE: Final = "The node did not answer, so values and some alarms are missing."
 _UNSEEN: Final = (
     "There may be more alarms on readings that are hidden from you."
@@ -50,20 +46,11 @@ _UNSEEN: Final = (
 _UNCHECKED: Final = "Its twins may have open alarms that you have not seen: {}."
 
 
-class Seen(NamedTuple):
-    """The alarms that were shown: the ledger's up to a block, and a hash of the mirror's."""
-
-    height: int
-    digest: str
-
-    @classmethod
-    def of(cls, text: str | None) -> "Seen | None":
-        """Reads `Inspection.seen`, or raises BAD_REQUEST."""
-        if text is None:
-            return None
-        if not (match := _SEEN.fullmatch(text)):
-            refuse("seen", "expected the condition.seen of the approval")
-        return cls(int(match[1]), match[2])
+def read_seen(text: str | None) -> Seen | None:
+    """Reads `Inspection.seen`, or raises BAD_REQUEST."""
+    if text is None:
+        return None
+    return Seen.parse(text) or refuse("seen", "expected the condition.seen of the approval")
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +169,7 @@ def _inspection(
     twins = tuple(
         _twin(it, conditions.get(it.move.twin_id), marked[it.move.twin_id]) for it in offered
     )
-    return Inspection(f"{height}-{_digest(offered)}", twins, tuple(warnings))
+    return Inspection(str(Seen(height, _digest(offered))), twins, tuple(warnings))
 
 
 def _may_hide_readings(view: View, offered: Offered) -> bool:
@@ -248,11 +235,7 @@ def _values(condition: TwinCondition) -> Iterator[OfferedValue]:
 
 
 def _digest(offered: Sequence[Offered]) -> str:
-    """A height would not do: a private alarm can be found after the alarms of later blocks."""
-    alarms = sorted(
-        (it.twin_id, it.name, count, it.origin.height) for x in offered for it, count in x.alarms
-    )
-    return hashlib.sha256(repr(alarms).encode()).hexdigest()[:16] if alarms else _NO_ALARMS
+    return digest_of(offered_alarms.keys_of(offered))
 
 
 def _check_mirror(view: View, number: int, member: str, seen: Seen | None) -> list[Finding]:

@@ -15,7 +15,7 @@ def approve(
     mirror: Mirror, number: int, approval_hash: bytes, *, seen: str | None, reservation: str = ""
 ) -> Action:
     """Approves the approval that has this hash. `seen` is from the `Inspection` shown."""
-    mark = conditions.Seen.of(seen)
+    mark = conditions.read_seen(seen)
 
     async def answer(ledger: Ledger, *, dry_run: bool) -> TransactionReceipt | None:
         await conditions.check_before_signing(mirror, ledger, number, mark)
