@@ -24,7 +24,7 @@ def limited() -> Iterator[TestLedger]:
         none = user.type("consortium", "allowances", *access)
         assert "may add 64 KiB a day" in user.follow(Step.PROPOSE_ALLOWANCE, none, size="64KiB")
         user.type(
-            "consortium", "vote", 2, "--approve", "--profile", net.profile_file("maintenance")
+            "consortium", "vote", 1, "--approve", "--profile", net.profile_file("maintenance")
         )
         net.client().twins.create("pump")
         net.admit("utility/meter", Role.DEVICE)
