@@ -7,8 +7,9 @@ period is right even while the mirror is still checking them.
 import shlex
 from bisect import bisect_left
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import product
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import INT_MAX, Timestamp
@@ -23,7 +24,7 @@ from twinledger.mirror.cases.scope import Scope
 from twinledger.mirror.episodes import readings
 from twinledger.mirror.episodes.lookups import height_at
 from twinledger.mirror.episodes.pieces import END_US, Episode, State, episodes_of
-from twinledger.mirror.episodes.scanner import Scanner
+from twinledger.mirror.episodes.scanner import Reading, Scanner
 from twinledger.mirror.episodes.sources import Inputs, inputs_of
 from twinledger.mirror.episodes.terms import added_height, terms_of
 from twinledger.mirror.episodes.tracks import condition_of
@@ -144,12 +145,26 @@ def find(view: View, request: CaseRequest) -> Dispute:
 def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: bool) -> Scanned:
     """Returns what the mirror finds in a period, up to the readings that one file can have."""
     request = readings.Request(inputs, from_us, to_us, as_recorded)
-    ((loaded, end_us),) = readings.load(view, [request], READINGS_MAX)
+    loaded, end_us = _load(view, request)
     scanner = Scanner(inputs.condition)
     pieces, _ = scanner.scan(loaded, from_us, end_us, view.visibility.time_us, INT_MAX)
     held = [it for it in episodes_of(inputs.condition, pieces) if it.state == State.HELD]
     sampled = (it for it in loaded if is_series(it[1]) and it[3] and it[2] is not None)
     return Scanned(held, [it[0] for it in sampled])
+
+
+def _load(view: View, request: readings.Request) -> tuple[list[Reading], int]:
+    """Where private readings are hidden or lost, the public ones count, as for a verifier."""
+    ((loaded, end_us),) = readings.load(view, [request], READINGS_MAX)
+    lost = {it.column: it.lost for it in request.inputs.sources if it.lost}
+    if not lost:
+        return loaded, end_us
+    sources = [replace(it, bound=None, lost=()) for it in request.inputs.sources if it.lost]
+    request = request._replace(inputs=replace(request.inputs, sources=sources))
+    ((public, last_us),) = readings.load(view, [request], READINGS_MAX)
+    loaded += (it for it in public if any(a <= it[0] < b for a, b, _ in lost.get(it[1], ())))
+    end_us = min(end_us, last_us)
+    return sorted((it for it in loaded if it[0] < end_us), key=itemgetter(0)), end_us
 
 
 def _layers(view: View, inputs: Inputs, period: tuple[int, int]) -> list[Scanned]:
@@ -227,11 +242,6 @@ def _around_excursions(
             start_us = own[0].start_us
             earlier = [us for us in times_us if start_us - _REACH_US < us < start_us][-1:]
             ends_us += [*earlier, start_us - _MARGIN_US, own[-1].counted_us + _MARGIN_US]
-    # A scan skips the time of private readings that are lost, but public ones may have an alarm.
-    lost = [each for source in inputs.sources for each in source.lost]
-    for start_us, end_us in (it.span for it in alarms):
-        if any(first_us <= start_us < last_us for first_us, last_us, _ in lost):
-            ends_us += [start_us - _MARGIN_US, end_us + _MARGIN_US]
     if not ends_us:
         raise _no_excursion(scope, inputs, alarms)
     return min(ends_us), max(ends_us)

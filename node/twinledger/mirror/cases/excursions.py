@@ -18,7 +18,6 @@ from twinledger.mirror.cases.draft import Draft, Piece
 from twinledger.mirror.cases.private_series import AskNode
 from twinledger.mirror.cases.request import Case, CaseNotes
 from twinledger.mirror.cases.scope import Scope, event_time
-from twinledger.mirror.database import schema
 from twinledger.mirror.episodes.lookups import height_at
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.past.prover import Prover
@@ -30,11 +29,10 @@ from twinledger.proofs.checking.custody import ENTRIES_MAX
 from twinledger.proofs.claims import ExcursionClaim, SeriesClaim, StatedEpisode
 from twinledger.proofs.clauses import Clause
 from twinledger.proofs.excursions.insertions import late_hours
-from twinledger.proofs.excursions.legs import EVENT_KINDS
 from twinledger.proofs.excursions.readings import READINGS_MAX, Reading, encode_readings
 from twinledger.proofs.excursions.withheld import is_younger, overhang_keys
 from twinledger.proofs.series.scope import Scope as Hours
-from twinledger.twins.custody import CustodyEntry, custody_key, entry_key
+from twinledger.twins.custody import custody_key, entry_key
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.rules.binding import followed_key
 from twinledger.twins.rules.deciding import leaf_keys
@@ -295,17 +293,9 @@ class _Building:
             self._add_owners(self._period[1], newest + 1, 0)
         elif first.since_us > self._period[0]:
             until_us = min(first.since_us, self._period[1])
-            self._add_owners(until_us, first.origin.height, self._version_of(first))
-
-    def _version_of(self, entry: CustodyEntry) -> int:
-        """Returns the twin's version with its first entry; 0 if the mirror lacks that block."""
-        query = select(func.min(schema.updates.c.version)).filter_by(
-            twin_id=self._id,
-            height=entry.origin.height,
-            transaction_index=entry.origin.index,
-            kind=EVENT_KINDS[entry.kind].value,
-        )
-        return int(self._view.rows(query)[0][0] or 0)
+            self._add_owners(
+                until_us, first.origin.height, readable.entry_version(view, self._id, first)
+            )
 
     def _add_owners(self, until_us: int, end_height: int, end_version: int) -> None:
         opening = min([height_at(self._view, self._period[0]), *self._wanted])

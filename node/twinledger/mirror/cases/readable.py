@@ -24,6 +24,7 @@ from twinledger.mirror.reading.sql.old_samples import (
     table_for,
 )
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.excursions.legs import EVENT_KINDS
 from twinledger.twins.access_rules import EVENTS
 from twinledger.twins.custody import CustodyEntry, find_custody, load_entries
 from twinledger.twins.private.bindings import find_private_series, find_private_twin
@@ -132,6 +133,17 @@ def updates(view: View, twin_id: TwinId) -> Subquery:
     tables = (changes(view), alarms(view, twin_id), closings(view, twin_id))
     versions = union(*(select(it.c.version).where(it.c.twin_id == twin_id) for it in tables))
     return query.where(schema.updates.c.version.in_(versions)).subquery()
+
+
+def entry_version(view: View, twin_id: str, entry: CustodyEntry) -> int:
+    """Returns the twin's version with its first entry; 0 if the mirror lacks that block."""
+    query = select(func.min(schema.updates.c.version)).filter_by(
+        twin_id=twin_id,
+        height=entry.origin.height,
+        transaction_index=entry.origin.index,
+        kind=EVENT_KINDS[entry.kind].value,
+    )
+    return int(view.rows(query)[0][0] or 0)
 
 
 def transaction(view: View, twin_id: str, version: int) -> Row[Any] | None:

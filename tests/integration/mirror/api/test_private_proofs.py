@@ -158,3 +158,25 @@ def test_an_owner_cannot_take_away_the_evidence_of_a_public_excursion(
     assert (proof.proven.is_complete, values_in(proof)) == (False, [])
     file = ProofFile(twin_id, proof.raw, proof.proven.chain_id)
     assert verifiers.agreed([file]) == {"PROVEN": 1}
+
+
+@pytest.mark.parametrize("condition", ["telemetry.heat > 8", "telemetry.heat * 2 > 16"])
+def test_making_a_series_private_changes_nothing_that_its_public_readings_show(
+    ward: Rig, lake, condition
+):
+    twin_id, rule = f"vat-{len(condition)}", f"edition 2 when {condition} for 30m then raise warm"
+    ward.write(op.create_twin(twin_id), *adopted(definition(rule, twin_id, f'twin "{twin_id}"')))
+    heat = [(START_US + n * HOUR_US // 6, 12.5 if 8 <= n < 13 else 5.0) for n in range(24)]
+    ward.write(op.record(twin_id, {"heat": heat}))
+
+    def answer():
+        ward.run(lake.wait_for_height(ward.ledger.linearize()))
+        ward.wait_for(ward.ledger.linearize())
+        request = CaseRequest(twin_id, alarm="warm")
+        return ward.run(make_case(ward.mirror, GUEST, request)).proof.proven.summary[0]
+
+    before = answer()
+    ward.write(op.bind_series(twin_id, ["heat"], [f"identity:{NURSE}"]))
+    excursion = before.partition(" The rule was set")[0]
+    assert excursion.endswith("50 minutes, peak 12.5. utility (the owner) had it the whole time.")
+    assert answer().startswith(f"{excursion} WITHHELD")
