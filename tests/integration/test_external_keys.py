@@ -6,6 +6,7 @@ import os
 import pty
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from dataclasses import replace
@@ -170,6 +171,25 @@ def test_every_kind_of_call_reports_a_key_that_is_gone_and_works_once_it_is_back
 
     asyncio.run(story())
     assert not [each for each in caplog.records if each.name.startswith("twinledger.client")]
+
+
+def test_many_transactions_are_signed_beside_the_event_loop(node, agent, monkeypatch):
+    file, threads = add(node, "ivy", "--ssh-agent", agent.add("ivy")), set()
+    sign = key.ExternalKey.sign
+
+    def noting(*arguments):
+        threads.add(threading.current_thread())
+        return sign(*arguments)
+
+    async def story():
+        async with connect(profile=signing(node, file)[1], identity=Identity.load(file)) as ledger:
+            monkeypatch.setattr(key.ExternalKey, "sign", noting)
+            items = [op.create_twin(f"many-{n}") for n in range(3)]
+            return [it.error async for it in ledger.submit_many(items)]
+
+    assert asyncio.run(story()) == [None] * 3
+    assert threads
+    assert threading.current_thread() not in threads
 
 
 @pytest.mark.full

@@ -64,10 +64,13 @@ async def submit_lines(
         await screening.check_file(file)
 
     class Reported(Pipeline):
-        def sign_again(self, position: int, operations: Sequence[Operation]) -> SignedTransaction:
+        async def sign_again(
+            self, position: int, operations: Sequence[Operation]
+        ) -> SignedTransaction:
             if sending.interrupted.is_set():
                 raise NoEffect(Code.EXPIRED, "it needed another form, which was not sent any more")
-            report.add_sent_again(position, transaction := super().sign_again(position, operations))
+            transaction = await super().sign_again(position, operations)
+            report.add_sent_again(position, transaction)
             return transaction
 
     pipeline = Reported(writer_of(ledger), window=window, wait=wait, timeout_seconds=None)

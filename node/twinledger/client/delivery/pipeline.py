@@ -43,7 +43,7 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender, receipt_of, status_of
-from twinledger.client.sending.signing import Draft, sign_together
+from twinledger.client.sending.signing import Draft, signed_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
@@ -140,7 +140,7 @@ class Pipeline:
 
     @checked
     def draft(self, item: TransactionInput) -> Draft | SignedTransaction:
-        """Checks an item of `submit_many`, and returns it ready for `sign_together`."""
+        """Checks an item of `submit_many`, and returns it ready for `signed_together`."""
         draft = self._writer.sender.draft_of(item)
         if isinstance(draft, Draft):
             self._drafted.add(draft.id)
@@ -196,7 +196,7 @@ class Pipeline:
                 self._drafted.discard(draft.id)
                 ready[at] = self.draft(plan.operations)
                 self._depends(plan.operations, ready[at].id, set())
-        return sign_together(ready)
+        return await signed_together(ready)
 
     def _note_migrations(self, signed: Iterable[tuple[bytes, TransactionBody]]) -> None:
         """Has doubted drafts wait for the migrations that came signed, as for drafted ones."""
@@ -269,7 +269,8 @@ class Pipeline:
         async def attempt(operations: Sequence[Operation]) -> TransactionStatus:
             nonlocal result
             try:
-                result = replace(result, transaction=self.sign_again(result.position, operations))
+                signed = await self.sign_again(result.position, operations)
+                result = replace(result, transaction=signed)
             except LedgerError:
                 raise
             except Exception as error:  # a key that is kept elsewhere may fail
@@ -300,10 +301,10 @@ class Pipeline:
             self._changed.set()
         return replace(result, status=status, error=None)
 
-    def sign_again(self, position: int, operations: Sequence[Operation]) -> SignedTransaction:
+    async def sign_again(self, position: int, operations: Sequence[Operation]) -> SignedTransaction:
         """Signs the item of a position in another form."""
         del position  # it is for a subclass that keeps account
-        return self._writer.sender.draft(operations).signed()
+        return (await signed_together([self._writer.sender.draft(operations)]))[0]
 
     def add(self, transactions: Sequence[SignedTransaction]) -> None:
         """Adds transactions; the caller must not add more than `room`."""

@@ -121,6 +121,13 @@ def sign_together(items: Sequence[Draft | SignedTransaction]) -> list[SignedTran
     return [signed[item] if isinstance(item, Draft) else item for item in items]
 
 
+async def signed_together(items: Sequence[Draft | SignedTransaction]) -> list[SignedTransaction]:
+    """Like `sign_together`, but a slow key does not hold up the event loop."""
+    if any(is_slow(author) for it in items if isinstance(it, Draft) for author in it.authors):
+        return await in_thread(partial(sign_together, items))
+    return sign_together(items)
+
+
 def _groups(drafts: Sequence[Draft]) -> list[list[Draft]]:
     """Splits drafts into groups that each have the same authors and fit one tree."""
     alike: dict[object, list[Draft]] = {}
