@@ -77,10 +77,11 @@ class Idempotency:
     def matches(self, stored: bytes) -> bool:
         """Returns whether this may be the request of a stored fingerprint.
 
-        That of 1.1.0 lacks the hash of the route, and an erased one that of the request.
+        That of 1.1.0 lacks the hash of the route, and an erased one that of the request. One that
+        lacks both matches nothing.
         """
         own = self.fingerprint
-        return stored in (own, own[:_HASH_BYTES], own[_HASH_BYTES:], b"")
+        return stored in (own, own[:_HASH_BYTES], own[_HASH_BYTES:])
 
     def _hash(self, content: bytes) -> bytes:
         return hmac.digest(self.key.encode(errors="surrogatepass"), content, "sha256")

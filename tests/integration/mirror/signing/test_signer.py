@@ -231,7 +231,7 @@ def test_a_draft_shows_the_form_in_which_an_object_is_written(rig):
 
 
 @pytest.mark.parametrize("stored_bytes", [48, 32], ids=["present", "as of 1.1.0"])
-def test_an_erasure_destroys_the_hash_of_a_request_whose_repetition_still_gets_its_receipt(
+def test_an_erasure_destroys_the_hash_of_a_request_and_no_other_request_gets_its_receipt(
     rig, stored_bytes, monkeypatch
 ):
     monkeypatch.setattr(idempotency, "_LISTED_BYTES_MAX", 1)
@@ -252,12 +252,12 @@ def test_an_erasure_destroys_the_hash_of_a_request_whose_repetition_still_gets_i
     assert rig.run(rig.signer.submit(ana, action, once)).warnings == ()
     rig.write(operations.erase_content(twin_id, "reported/pin"))
     assert not has_hash()
-    again = rig.run(rig.signer.submit(ana, action, once))
-    assert (again.receipt.transaction_id, again.is_repetition) == (first.transaction_id, True)
-    assert [it.code for it in again.warnings] == ["NOT_CHECKED"]
+    other = rig.signer.submit(ana, action, Idempotency("1", b"POST 4711", b"POST"))
+    assert refusal(rig, other) is Code.IDEMPOTENCY_KEY_REUSED
     if stored_bytes == 48:
-        other = rig.signer.submit(ana, action, Idempotency("1", b"POST 4711", b"POST"))
-        assert refusal(rig, other) is Code.IDEMPOTENCY_KEY_REUSED
+        again = rig.run(rig.signer.submit(ana, action, once))
+        assert (again.receipt.transaction_id, again.is_repetition) == (first.transaction_id, True)
+        assert [it.code for it in again.warnings] == ["NOT_CHECKED"]
 
 
 def test_a_private_property_stays_private_and_is_not_in_the_stored_requests(rig):
