@@ -78,11 +78,13 @@ class Consortium:
             response = connection.getresponse()
             return json.load(response) if response.status == http.HTTPStatus.OK else None
 
-    async def mirrored(self, twin_id: str, series: str, count: int) -> None:
-        """Waits until both mirrors answer that a series has so many samples."""
+    async def mirrored(self, twin_id: str, series: str, count: int, since: str = "") -> None:
+        """Waits until both mirrors answer that a series has so many samples, or since a day."""
 
         def has_all(member: str) -> bool:
-            path = f"/twins/{twin_id}/samples/{series}?every=1mo"
+            path = f"/twins/{twin_id}/samples/{series}?every=1mo" + (
+                since and f"&from={since}T00:00Z"
+            )
             buckets = (self.ask_mirror(member, path) or {}).get("buckets", ())
             return bool(sum(each["count"] for each in buckets) == count)
 

@@ -85,6 +85,26 @@ _GOALS: Final = (
     ),
 )
 """They were set against release 1.1.0."""
+_LEVELS: Final = {
+    "node_mb": "memory of the owner's node, MB",
+    "other_mb": "of another member's node, MB",
+    "mirror_mb": "of the owner's mirror with its child, MB",
+    "reader_mb": "of a reader's, MB",
+    "client_mb": "of the batcher, MB",
+    "open_files": "their open files",
+    "threads": "their threads",
+    "files": "files of samples at a reader",
+    "files_mb": "their size, MB",
+    "delay_s": "until mirrors answer, s",
+}
+_WEEKS: Final = tuple(
+    row
+    for name, title in _LEVELS.items()
+    for row in (
+        Row("weeks", name, title),
+        Row("weeks", f"{name}_growth", "its last quarter over its second"),
+    )
+)
 _DETAILS: Final = tuple(
     Row(case.shape, f"{age}.{case.hourly}.{kind}.{name}", f"{case.title}, {kind}, {age}: {title}")
     for case in CASES
@@ -99,7 +119,7 @@ _DETAILS: Final = tuple(
     type=lambda text: chosen(PROBES, text),
     metavar="PROBE,...",
     help=f"Of {', '.join(PROBES)}. With --against, by default those that have goals; and else all"
-    " but the first.",
+    " but the first and the last.",
 )
 @click.option("--rounds", default=1, type=click.IntRange(1), help="How often a probe runs.")
 @click.option(
@@ -111,8 +131,8 @@ def main(
 ) -> None:
     """Measures what a sample costs with 10,000 series and with 50,000 meters."""
     sides = [Side.of_commit(against), Side()] if against else [Side()]
-    names = only or ([*dict.fromkeys(it.probe for it in _GOALS)] if against else [*PROBES][1:])
-    rows = _GOALS + _DETAILS if against else _GOALS
+    names = only or ([*dict.fromkeys(it.probe for it in _GOALS)] if against else [*PROBES][1:-1])
+    rows = _GOALS + _DETAILS if against else _GOALS + _WEEKS
     comparison = Comparison(circumstances(), against, scale, rows=rows)
     try:
         compare([(name, PROBES[name]) for name in names] * rounds, sides, comparison, file)

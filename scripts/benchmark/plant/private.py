@@ -23,20 +23,26 @@ from scripts.benchmark.plant.shapes import SHAPES, START_SECONDS, Shape
 from scripts.benchmark.targets.probes import Named, Scale
 from twinledger.client import Batcher, Samples, proofs
 
-_STEP_SECONDS: Final = 10
-_DAY_SECONDS: Final = 86_400
+STEP_SECONDS: Final = 10
+DAY_SECONDS: Final = 86_400
 _PACED_SENDS: Final = 6
 _SERIES: Final = "vibration"
 """The series that is sent last."""
 
 
-class _Plant:
+class Plant:
     """Sends readings of all series through one batcher."""
 
     def __init__(self, site: Consortium, batcher: Batcher, shape: Shape) -> None:
         self.site, self.shape, self.batcher, self.sends = site, shape, batcher, 0
+        self._since = ""
+
+    def begin_day(self) -> None:
+        """Counts only today's sends from now on."""
+        self.sends, self._since = 0, time.strftime("%Y-%m-%d", time.gmtime(time.time()))
 
     async def send(self, seconds: Iterable[int]) -> None:
+        """Sends all series at each of some times."""
         for second in seconds:
             for twin_id, name, time_us, value in self.shape.readings([second]):
                 await self.batcher.add(twin_id, name, value, time_us)
@@ -44,29 +50,33 @@ class _Plant:
             self.sends += 1
 
     async def mirrored(self) -> None:
-        await self.site.mirrored(self.shape.twin_ids[-1], _SERIES, self.sends)
+        """Waits until both mirrors have all sends."""
+        await self.site.mirrored(self.shape.twin_ids[-1], _SERIES, self.sends, self._since)
 
 
 @asynccontextmanager
-async def _plant(folder: Path, shape: Shape, first_second: int) -> AsyncIterator[_Plant]:
+async def running(
+    folder: Path, shape: Shape, first_second: int, keep: str | None = None
+) -> AsyncIterator[Plant]:
     """Yields a plant after its first send, which makes the series private."""
     async with (
         Consortium.running(folder, shape.twin_ids) as site,
         site.connect(OWNER) as ledger,
-        ledger.twins.batcher(readers=READERS) as batcher,
+        ledger.twins.batcher(readers=READERS, keep=keep) as batcher,
     ):
-        plant, started = _Plant(site, batcher, shape), time.monotonic()
+        plant, started = Plant(site, batcher, shape), time.monotonic()
         await plant.send([first_second])
         await plant.mirrored()
         click.echo(f"{shape.width:,} series bound: {time.monotonic() - started:.0f} s", err=True)
         yield plant
 
 
-def _now() -> int:
+def now() -> int:
+    """Returns the seconds since the plant's beginning."""
     return int(time.time()) - START_SECONDS
 
 
-async def _ticks(count: int, seconds: float) -> AsyncIterator[float]:
+async def ticks(count: int, seconds: float) -> AsyncIterator[float]:
     """Yields the time at which each step is due, and then waits until the next is."""
     started = time.monotonic()
     for step in range(count):
@@ -80,12 +90,12 @@ def _each(after: Named, before: Named, samples: int) -> Named:
 
 async def cost(folder: Path, scale: Scale) -> Named:
     """Returns the time and the lasting bytes of a sample of 10,000 series, over a sealed hour."""
-    shape, start = SHAPES["series"].scaled(scale.factor), _now() - 3600
-    async with _plant(folder, shape, start) as plant:
+    shape, start = SHAPES["series"].scaled(scale.factor), now() - 3600
+    async with running(folder, shape, start) as plant:
         site, count = plant.site, max(scale.count(360), _PACED_SENDS)
-        seconds = (start + (step + 1) * _STEP_SECONDS for step in range(count))
+        seconds = (start + (step + 1) * STEP_SECONDS for step in range(count))
         sizes, times = site.lasting_bytes(), []
-        async for _ in _ticks(2 * _PACED_SENDS, scale.seconds(_STEP_SECONDS)):
+        async for _ in ticks(2 * _PACED_SENDS, scale.seconds(STEP_SECONDS)):
             times.append(site.processor_us())
             if len(times) % 2 == 0:
                 await plant.send([next(seconds)])
@@ -103,14 +113,14 @@ async def cost(folder: Path, scale: Scale) -> Named:
         return figures | await _watch(plant, scale.count(20))
 
 
-async def _watch(plant: _Plant, count: int) -> Named:
+async def _watch(plant: Plant, count: int) -> Named:
     """Returns the delay until a reader's watch, while all series are sent each second."""
     due, delays = asyncio.Queue[float](), list[float]()
 
     async def send() -> None:
-        async for due_at in _ticks(count, 1):
+        async for due_at in ticks(count, 1):
             due.put_nowait(due_at)
-            await plant.send([_now()])
+            await plant.send([now()])
 
     twin_id = plant.shape.twin_ids[-1]
     async with plant.site.connect(READER) as ledger, asyncio.TaskGroup() as tasks:
@@ -126,7 +136,7 @@ async def _watch(plant: _Plant, count: int) -> Named:
 async def endurance(folder: Path, scale: Scale) -> Named:
     """Returns the delay and the memory of 100,000 series, each read every 10 s for 20 minutes."""
     shape = SHAPES["series"].scaled(10 * scale.factor)
-    async with _plant(folder, shape, _now()) as plant:
+    async with running(folder, shape, now()) as plant:
         site, delays, memory = plant.site, [], []
 
         def largest_mb(field: str) -> float:
@@ -134,8 +144,8 @@ async def endurance(folder: Path, scale: Scale) -> Named:
             pids = [os.getpid(), *map(site.node_pid, MEMBERS), *mirrors]
             return max(memory_mb(pid, field) for pid in pids)
 
-        async for due_at in _ticks(max(scale.count(120), 4), scale.seconds(_STEP_SECONDS)):
-            await plant.send([_now()])
+        async for due_at in ticks(max(scale.count(120), 4), scale.seconds(STEP_SECONDS)):
+            await plant.send([now()])
             await plant.mirrored()
             delays.append(time.monotonic() - due_at)
             memory.append(largest_mb("VmRSS"))
@@ -158,7 +168,7 @@ async def endurance(folder: Path, scale: Scale) -> Named:
 
 
 def _columns(days: float) -> Samples:
-    seconds = range(START_SECONDS, START_SECONDS + int(days * _DAY_SECONDS), _STEP_SECONDS)
+    seconds = range(START_SECONDS, START_SECONDS + int(days * DAY_SECONDS), STEP_SECONDS)
     chance = random.random
     return Samples([it * 10**6 for it in seconds], [int(10_000 * chance()) / 100 for _ in seconds])
 
@@ -178,13 +188,13 @@ async def peak(folder: Path, scale: Scale) -> Named:
 async def proof(folder: Path, scale: Scale) -> Named:
     """Proves a sealed month of one series of every 10 s, among 10,000 with a sample a day."""
     shape, days = SHAPES["series"].scaled(scale.factor), scale.count(31)
-    async with _plant(folder, shape, 0) as plant:
+    async with running(folder, shape, 0) as plant:
         site, twin_id, samples = plant.site, shape.twin_ids[shape.twins // 2], _columns(days)
-        await plant.send(day * _DAY_SECONDS for day in range(1, days))
+        await plant.send(day * DAY_SECONDS for day in range(1, days))
         async with site.connect(OWNER) as ledger:
             await ledger.twins.record(twin_id, {"power": samples}, readers=READERS)
         await site.seal()
-        period = START_SECONDS * 10**6, (START_SECONDS + days * _DAY_SECONDS) * 10**6
+        period = START_SECONDS * 10**6, (START_SECONDS + days * DAY_SECONDS) * 10**6
         started = time.monotonic()
         async with site.connect(READER) as ledger:
             proven = await ledger.prove(proofs.totals(twin_id, "power", *period))

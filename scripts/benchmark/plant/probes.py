@@ -94,11 +94,11 @@ def _probe(cases: list[Case], ages: list[str]) -> Probe:
     return Probe(partial(_measure, cases, ages), turns=len(ages))
 
 
-def _private(name: str, folder: Path, scale: Scale) -> Named:
+def _private(module: str, name: str, folder: Path, scale: Scale) -> Named:
     """A commit without private series has no figures, and cannot import their probes."""
     if _PRIVATE_PROTOCOL not in KNOWN_VERSIONS:
         return {}
-    measure = getattr(import_module(f"{__package__}.private"), name)
+    measure = getattr(import_module(f"{__package__}.{module}"), name)
     return Named(asyncio.run(measure(folder, scale)))
 
 
@@ -115,7 +115,7 @@ PROBES: Final = {
     **{name: _probe([it for it in CASES if it.shape == name], [*AGES]) for name in SHAPES},
     "copy": Probe(postgres.measure),
     **{
-        f"private-{name}": Probe(partial(_private, name))
+        f"private-{name}": Probe(partial(_private, "private", name))
         for name in ("cost", "peak", "proof", "endurance")
     },
     **{
@@ -123,4 +123,5 @@ PROBES: Final = {
         for name in ("cost", "late")
         for kind in ("public", "private")
     },
+    "weeks": Probe(partial(_private, "weeks", "measure")),
 }
