@@ -69,7 +69,11 @@ def _require_seen(samples: Samples, file: SampleFile) -> None:
         if times_us := set(filter(period.__contains__, file.times_us)).difference(samples.times_us):
             time = Timestamp(min(times_us)).isoformat()
             detail = f"it may have a sample of {time} that you cannot read now"
-            raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
+            kinds = {it.kind for it in samples.gaps if it.from_us <= min(times_us) < it.to_us}
+            is_private = "private" in kinds
+            raise LedgerError(
+                Code.SERIES_IS_PRIVATE if is_private else Code.CONTENT_UNAVAILABLE, detail
+            )
 
 
 def compared(

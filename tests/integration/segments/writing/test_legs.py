@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from tests.integration.segments.writing.looking import refused, values
-from twinledger.client import Code, Permission
+from twinledger.client import Code, Permission, connect
 from twinledger.client import operations as op
 from twinledger.client.private_series.transport import SegmentTransport
 from twinledger.connectors import Outbox, Reading
@@ -47,6 +47,23 @@ def test_the_last_custodian_sends_a_whole_trip_and_gets_only_its_own_leg(site, c
     with refused(Code.SERIES_IS_PRIVATE):
         site.client("insurer").twins.samples(twin, "pulse")
     assert values(clinic, twin) == [6, 5, 4, 3, 2]
+
+
+def test_without_its_node_an_owner_is_told_that_other_legs_are_missing(site, clinic, twin, ago):
+    hand(site, twin, "clinic", "insurer", ago(5))
+    hand(site, twin, "insurer", "clinic", ago(3))
+    trip = {"pulse": [(ago(hours), hours) for hours in (6, 4, 2)]}
+    clinic.twins.record(twin, trip, readers=["custodian"])
+
+    async def read():
+        access = {"profile": site.profile_file(), "identity": site.identity("clinic")}
+        async with connect(["insurer-1"], discover=False, **access) as ledger:
+            await ledger.linearize()
+            return await ledger.twins.samples(twin, "pulse"), await ledger.twins.get(twin)
+
+    samples, read_twin = asyncio.run(read())
+    assert ([*samples.values], {it.kind for it in samples.gaps}) == ([4], {"missing"})
+    assert read_twin.private_latest[0].error.code is Code.CONTENT_UNAVAILABLE
 
 
 def test_a_running_batcher_follows_a_hand_over_that_overtakes_its_segment(

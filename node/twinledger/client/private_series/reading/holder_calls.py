@@ -11,6 +11,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading.holders import Holders, Patience
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.private.collections import is_holder
 
 UNREADABLE: Final = (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED)
@@ -47,6 +48,11 @@ class HolderCalls:
         """Returns whether a node belongs to the caller's member."""
         return self._holders.is_own(node)
 
+    def lacks(self, node: RemoteNode, binding: SeriesBinding) -> bool:
+        """Returns whether the caller's member holds a period, and a node's member does not."""
+        own, other = self._holders.own, self._holders.member(node)
+        return bool(own) and binding.is_held_by(own) and not binding.is_held_by(other)
+
     async def best(
         self,
         readers: Iterable[str],
@@ -75,7 +81,8 @@ class HolderCalls:
             if (are_down and now - began_at >= self._outage_seconds) or not await patience.pause(
                 failures
             ):
-                raise failures[0]
+                # Another member's refusal may only mean that it does not hold the period.
+                raise min(failures, key=lambda it: it.code is Code.SERIES_IS_PRIVATE)
 
     async def _nodes(self, readers: list[str]) -> list[RemoteNode]:
         own = await self._holders.nodes((), self.seconds)
@@ -83,4 +90,6 @@ class HolderCalls:
         others = [it for it in every if is_holder(readers, self._holders.member(it))]
         if nodes := dict.fromkeys(own + others):
             return sorted(nodes, key=self._failed.__contains__)
-        raise LedgerError(Code.SERIES_IS_PRIVATE, "this client knows no node of its readers")
+        is_held = self._holders.own and is_holder(readers, self._holders.own)
+        code = Code.CONTENT_UNAVAILABLE if is_held else Code.SERIES_IS_PRIVATE
+        raise LedgerError(code, "this client knows no node of its readers")

@@ -45,7 +45,8 @@ async def with_latest(
     held = [it.latest for it in twin.private_series if it.latest.is_held_by(member)]
     try:
         if held:
-            hints = await calls.best({it for each in held for it in each.readers}, reading.hints)
+            readers = {it for each in held for it in each.readers}
+            hints, reading.node = await calls.best(readers, reading.hints)
     except LedgerError as error:
         return without_latest(twin, error)
     samples = [await reading.latest(each, hints) for each in twin.private_series]
@@ -76,9 +77,12 @@ class _Reading:
     calls: HolderCalls
     twin: Twin
     is_past: bool
+    node: RemoteNode | None = None
     _number: int = field(default=0, init=False)
 
-    async def hints(self, node: RemoteNode, seconds: float) -> tuple[_Hints, int]:
+    async def hints(
+        self, node: RemoteNode, seconds: float
+    ) -> tuple[tuple[_Hints, RemoteNode], int]:
         """Returns a holder's answer with the samples that it proves, and how much it lacks."""
         height = max(self.twin.height, self.calls.session.seen.height)
         request = pb.FindLatestRequest(twin_id=self.twin.id, min_height=height)
@@ -103,7 +107,7 @@ class _Reading:
         lacking = sum(each.kind is GapKind.MISSING for each in gaps)
         if not self.calls.is_own(node):  # it may hold less than the caller may read
             lacking += 2 * (len(records) - sum(bool(each.bindings) for each in response.series))
-        return hints, lacking
+        return (hints, node), lacking
 
     async def _is_committed(self, segment: Segment, seconds: float) -> bool:
         """Returns False if that cannot be proven, and raises if it is wrong."""
@@ -153,6 +157,8 @@ class _Reading:
             is_later = is_public or it.from_us > time_us
             has_expired = 0 <= time_us < first_kept_day(it.keep_days, now_us) * DAY_US
             if not it.erased and number not in hint.bindings:
+                if self.node and self.calls.lacks(self.node, it):
+                    raise LedgerError(Code.CONTENT_UNAVAILABLE, f"your node is needed for {name}")
                 raise LedgerError(Code.SERIES_IS_PRIVATE, name)
             if (it.erased and it is record.latest) or (is_later and (it.erased or has_expired)):
                 raise LedgerError(Code.SERIES_ERASED, name)

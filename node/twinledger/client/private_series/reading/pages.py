@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import pairwise
 from typing import Any, Final, TypeVar, cast
 
 from twinledger.client.connection.nodes import RemoteNode
@@ -23,10 +24,11 @@ from twinledger.proofs.bundle import decode_claim
 from twinledger.proofs.checking.series import read_series
 from twinledger.proofs.checking.several_series import SeveralSeries, read_several, records_in
 from twinledger.proofs.claims import DayProof, SegmentProof, SeriesClaim
-from twinledger.proofs.series.gaps import Gap, GapKind
+from twinledger.proofs.series.gaps import Gap, GapKind, merged
 from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.series.scope import Scope
-from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 _PAGE_BYTES_MAX: Final = 1 << 30
 """All pieces of a page are in memory together."""
@@ -151,6 +153,9 @@ class SeriesPages:
         gaps = [it for it in page.gaps if it.is_makers_word]
         doubted = [it for it in gaps if it.kind is GapKind.MISSING or not is_own]
         lacking_us = sum(each.to_us - each.from_us for each in doubted)
+        bindings = (it for each in self._several or [self.record] for it in each.bindings)
+        if lacked := [it for it in bindings if self.calls.lacks(node, it)]:
+            page = replace(page, gaps=_as_missing(page.gaps, lacked))
         # Of pages with equal gaps, the later one has the segments of both.
         return (page, claim.to_us), lacking_us and max(lacking_us - len(earlier), 1)
 
@@ -188,6 +193,20 @@ class SeriesPages:
                 raise LedgerError(Code.OVERLOADED, "a day was sealed or erased while it was read")
             claim = _joined(claim, piece)
         return claim, head
+
+
+def _as_missing(gaps: Sequence[Gap], lacked: Sequence[SeriesBinding]) -> tuple[Gap, ...]:
+    """Returns gaps that call the caller's own periods missing, and not private."""
+    spans = [(it.from_us, it.reach_us + SAMPLE_LEAD_US_MAX + 1) for it in lacked]
+    result = [it for it in gaps if it.kind is not GapKind.PRIVATE]
+    for gap in (it for it in gaps if it.kind is GapKind.PRIVATE):
+        inner = (us for span in spans for us in span)
+        ends = {gap.from_us, gap.to_us, *(us for us in inner if gap.from_us < us < gap.to_us)}
+        for from_us, to_us in pairwise(sorted(ends)):
+            is_own = any(first_us <= from_us < end_us for first_us, end_us in spans)
+            kind = GapKind.MISSING if is_own else gap.kind
+            result.append(replace(gap, kind=kind, from_us=from_us, to_us=to_us))
+    return merged(result)
 
 
 def _outline(claim: SeriesClaim) -> object:
