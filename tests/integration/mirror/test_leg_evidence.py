@@ -47,12 +47,14 @@ def record(mirror, twin_id, samples):
     as_admin(mirror, lambda it: it.twins.record(twin_id, timed))
 
 
-def rented(mirrors, twin_id, early=(), minutes=(30, 247), model="Lift"):
+def rented(mirrors, twin_id, early=(), minutes=(30, 247), model="Lift", *, is_bound_late=False):
     """Makes a twin whose logger is read on return, apart from some `early` readings."""
     owner, carrier = mirrors
     reading = op.rule(f"member:{carrier.member}", [Permission.READ, Permission.WRITE])
     write(owner, op.create_twin(twin_id, model=model), op.put_rule(twin_id, reading))
-    write(owner, op.bind_series(twin_id, ["load"], ["custodian", f"member:{owner.member}"]))
+    binding = op.bind_series(twin_id, ["load"], ["custodian", f"member:{owner.member}"])
+    if not is_bound_late:
+        write(owner, binding)
     if early:
         record(owner, twin_id, early)
     authors = [it.layout.identity(it.admin) for it in mirrors]
@@ -60,6 +62,8 @@ def rented(mirrors, twin_id, early=(), minutes=(30, 247), model="Lift"):
         time = Timestamp(NINE_US + minute * MINUTE_US)
         handing = op.hand_over(twin_id, giver.member, receiver.member, at=time)
         as_admin(owner, lambda it, handing=handing: it.submit(handing, authors=authors))
+    if is_bound_late:
+        write(owner, binding)
     record(owner, twin_id, [(it, load_at(it)) for it in range(300)])
 
 
@@ -94,6 +98,9 @@ def test_a_custodian_gets_all_of_its_leg_and_no_doubt_that_can_be_ruled_out(mirr
     assert carrier.admin in verdict(verifiers, owner, owner, "lift").partition("As of")[0]
     record(carrier, "lift", [(72, 12.0)])  # the first overload again, as if it were the carrier's
     assert carrier.admin in verdict(verifiers, owner, owner, "lift").partition("As of")[0]
+
+    rented(mirrors, "second", is_bound_late=True)
+    assert "IN PART" not in verdict(verifiers, owner, carrier, "second")
 
     rented(mirrors, "hoist", early=[(100, RIVALS)])
     text = verdict(verifiers, owner, carrier, "hoist")

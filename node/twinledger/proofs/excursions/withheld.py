@@ -72,7 +72,7 @@ def withheld_gaps(
     """
     yield from own_gaps(withheld, period)
     doubts = []
-    for it in withheld:
+    for it in (each for each in withheld if each.begun != each.ended):  # else it never had one
         keys = overhang_keys(it, period)
         if not (keys and all(key in days and is_younger(days[key], it) for key in keys)):
             doubts += _overhang(it, period)

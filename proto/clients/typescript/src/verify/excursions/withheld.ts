@@ -82,6 +82,7 @@ export function withheldGaps(
   days: ReadonlyMap<string, Uint8Array | null>,
 ): Gap[] {
   const doubts = withheld.flatMap((it) => {
+    if (it.begun === it.ended) return []; // it never had an overhang
     const keys = overhangKeys(it, period);
     const isEmpty = keys.every((key) => days.has(key) && isYounger(days.get(key) ?? null, it));
     return keys.length && isEmpty ? [] : overhang(it, period);
