@@ -127,6 +127,9 @@ def print_differences(
     values = {each.reference.commitment: each.value for each in opened if each.has_value}
 
     def text(key: str, value: Any) -> str:
+        if key.startswith("private/") and not full:
+            readers = ", ".join(value[-1]["readers"]) or "nobody"
+            return f"{plural(len(value), 'period')}, the last for {readers}"
         if not key.startswith("content/"):
             return value_text(value, full=full)
         if "commitment" not in value:

@@ -206,6 +206,7 @@ def _print_private_series(twin: Twin, units: Mapping[str, str], full: bool) -> N
             text = marks.get(it.error.code, "(unknown)") if it.error else "(no sample)"
         text += " (with gaps)" if it.gaps else ""
         readers, days = ", ".join(record.latest.standing_readers), record.latest.keep_days
+        readers += " (until the sale)" if readers and record.current is None else ""
         kept = plural(days, "day") if days else None
         rows.append((it.name, time_text(it.time_us), text, readers or None, kept))
     click.echo()

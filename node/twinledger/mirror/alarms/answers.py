@@ -122,12 +122,14 @@ class AlarmCorrection:
         before: The episode without the corrections; None if there was none. If one correction made
             the alarm and another removed it, this is the episode between them.
         other_authors: Who else has corrected readings of its period.
+        rest_us: If that episode was split, the length of its other alarms; else 0.
     """
 
     reason: str
     origin: Origin
     before: Spell | None
     other_authors: tuple[IdentityName, ...] = ()
+    rest_us: int = 0
 
 
 @dataclass(frozen=True, slots=True)

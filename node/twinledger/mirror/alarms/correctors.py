@@ -9,12 +9,12 @@ from sqlalchemy import func, select
 
 from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.limits import DAY_US
-from twinledger.mirror.alarms import access
+from twinledger.mirror.alarms import access, coverage
 from twinledger.mirror.alarms.answers import AlarmCorrection, Spell
 from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes import corrections, terms
-from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind
 from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.stores import private_store
@@ -55,7 +55,21 @@ def correction_of(view: View, row: Alarm, *, is_private: bool) -> AlarmCorrectio
         return None
     origin, reason = max(earlier, key=lambda it: it[0].height)
     others = {name for it, _ in every for name in it.authors} - {*origin.authors}
-    return AlarmCorrection(reason, origin, before, tuple(sorted(others)))
+    rest_us = _rest_us(view, row, is_private=is_private) if before else 0
+    return AlarmCorrection(reason, origin, before, tuple(sorted(others)), rest_us)
+
+
+def _rest_us(view: View, row: Alarm, *, is_private: bool) -> int:
+    """Returns the length of the other alarms into which corrections have split its episode."""
+    it, names = episode_schema.alarms.c, ("twin_id", "name", "rule", "rule_version", "kind")
+    query = select(func.sum(it.held_us)).where(
+        *(it[name] == getattr(row, name) for name in (*names, "recorded_start_us")),
+        it.alarm_id != row.alarm_id,
+        it.state.in_([AlarmState.OPEN.value, AlarmState.CLOSED.value]),
+    )
+    with coverage.opened_stores(view) as stores:
+        own = (each.connection for each in stores if each.is_private == is_private)
+        return sum(int(each.scalar(query) or 0) for each in own)
 
 
 def is_outdated(view: View, row: Alarm, *, is_private: bool) -> bool:

@@ -115,7 +115,10 @@ def time_out_of_range(
         every = by_twin_and_member(parts)
     every.sort(key=lambda it: (-it.held_us, -it.episodes, not it.not_checked, it.twin_id))
     for reason in sorted({reason for it in every for reason in it.not_checked})[:_NAMED_MAX]:
-        twin_ids = [*dict.fromkeys(it.twin_id for it in every if reason in it.not_checked)]
+        own = (it for it in every if reason in it.not_checked)
+        twin_ids = [
+            *dict.fromkeys(it.twin_id + f" with {it.member}" * bool(it.member) for it in own)
+        ]
         warnings.append(f"{NOT_CHECKED}, since {reason}: {first_few(twin_ids, _NAMED_MAX)}.")
     first = max(paging.position[0], 0) if paging.position else 0
     page = paging.page(*split(every[first:], limit, lambda _: [first + limit]))

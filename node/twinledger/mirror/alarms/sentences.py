@@ -78,6 +78,8 @@ def correction(alarm: RaisedAlarm) -> str:
     )
     if it.before and it.before.end_us is None and not alarm.holds:
         before += ", without an end"
+    if it.rest_us:
+        after += f", and {length(it.rest_us)} more in other alarms"
     authors, reason = phrases.names(it.origin.authors), phrases.for_reason(it.reason)
     text = f"Corrected by {authors}, {reason}. Before: {before}. After: {after}."
     others = phrases.names(it.other_authors)

@@ -210,6 +210,8 @@ def _private_spans(view: View, private: Sequence[Bound]) -> Iterator[_Span]:
             yield _Span(it.twin_id, it.key, own.samples, own.earliest_us, own.latest_us)
         elif len(it.bindings) - 1 not in it.readable:
             yield _Span(it.twin_id, it.key, 1, now_us, now_us)
+        elif any(not each.erased for each in it.hidden):  # readings may precede the own period
+            yield _Span(it.twin_id, it.key, 1, it.bindings[-1].from_us, it.bindings[-1].from_us)
 
 
 def outlook(view: View) -> Outlook:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.execution.chain import UTILITY
+from tests.support.execution.chain import UTILITY, signer
 from tests.support.execution.legs import handing
 from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import (
@@ -18,12 +18,15 @@ from tests.support.mirror.episodes import (
 )
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.roles import Role
 from twinledger.mirror.alarms import conditions, silences
 from twinledger.mirror.alarms.conditions import Calm
 from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.portal.explorer import conditions as wording
 from twinledger.portal.explorer.pages import twin_table
 from twinledger.twins.access_rules import Permission
+
+NEWCOMER = "utility/driver"
 
 
 def condition(box, twin_id="box", **options):
@@ -86,6 +89,17 @@ def test_a_reader_without_the_alarms_or_the_readings_is_not_told_that_all_is_wel
     assert condition(public, identity=GUEST).calm is calm
     assert bool(condition(public, identity=GUEST).silence) == (paths == ["telemetry"])
     assert not ask(public, silences.outlook, identity=GUEST).sees_all
+
+
+def test_a_new_reader_is_not_told_that_a_series_has_no_reading_yet(private):
+    private.adopt()
+    private.run(op.admit_identity(NEWCOMER, signer(NEWCOMER).key.public_key, Role.OPERATOR))
+    private.run(op.create_twin("late", model=MODEL))
+    private.run(op.bind_series("late", ["heat"], ["identity:utility/admin"]))
+    private.send(RECENT[:2], twin_id="late")
+    readers = ["identity:utility/admin", f"identity:{NEWCOMER}"]
+    private.run(op.bind_series("late", ["heat"], readers, replaces=True))
+    assert condition(private, "late", identity=NEWCOMER).silence is None
 
 
 def test_a_hidden_alarm_or_mark_changes_nothing_that_its_reader_gets(box):

@@ -75,6 +75,16 @@ def test_a_corrected_alarm_names_who_corrected_and_both_figures(box):
     assert text.endswith("Before: 15 minutes, peak 99. After: 15 minutes, peak 10.")
 
 
+def test_each_part_of_an_alarm_that_a_correction_has_split_names_the_rest(box):
+    box.adopt()
+    box.send([*((it, 9.0) for it in range(0, 70, 5)), (70, 4.0)])
+    box.change(30, 9.0, 4.0)
+    assert {sentences.correction(it).partition("After: ")[2] for it in listed(box)} == {
+        "30 minutes, peak 9, and 35 minutes more in other alarms.",
+        "35 minutes, peak 9, and 30 minutes more in other alarms.",
+    }
+
+
 def test_pages_and_groups_merge_events_with_public_and_private_alarms(private):
     private.adopt()
     private.run(op.create_twin("open", model=MODEL), op.create_twin("other", model="Other"))
