@@ -77,6 +77,8 @@ APART = [
     OPERATIONS / "founding.md",  # test_founding.py
     OPERATIONS / "tunnel.md",  # test_companies.py
     OPERATIONS / "containers.md",  # test_containers.py
+    OPERATIONS / "lake.md",  # needs a bucket and Spark: mirror/test_iceberg.py
+    OPERATIONS / "old-samples.md",  # likewise
 ]
 FIRST_READ = [FRONT_PAGE, DOCS / "tour.md"]
 """Pages that are typed without --full too, as are those on founding and joining."""
