@@ -141,6 +141,11 @@ class Alarm(NamedTuple):
             ends.append(self.recorded_end_us or last_us + 1)
         return max(ends)
 
+    @property
+    def is_founded(self) -> bool:
+        """Whether it has become an alarm, and no readings refute it."""
+        return self.state != AlarmState.PENDING and self.verdict != Verdict.UNFOUNDED
+
     def rests_on(self, from_us: int, to_us: int) -> bool:
         """Returns whether the samples of a period may have a part in it, or in its figures."""
         return self.basis_us < to_us and from_us < self.reach_us

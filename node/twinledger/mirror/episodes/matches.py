@@ -7,8 +7,8 @@ correction. A firing joins the episode of its time, or what a correction has lef
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from twinledger.mirror.episodes import corrections, lookups, removals
-from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
+from twinledger.mirror.episodes import claims, corrections, lookups, removals
+from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
 from twinledger.mirror.episodes.firings import Firing, of_rows, span_of
 from twinledger.mirror.episodes.past import Past
 from twinledger.mirror.episodes.pieces import END_US, Episode, State, among, hull, within
@@ -85,118 +85,15 @@ class Matching:
         rows = self.table.select(condition, *self.key, from_us, to_us)
         return [it for it in rows if not self.track.leaves_alone(it)]
 
-    def is_news(self, match: Match, free_us: int) -> bool:
-        """Returns whether an episode without a firing is under the rule, past any dead time."""
-        track, condition, it = self.track, self._condition, match.anchor
-        if it.to_us <= free_us or not self._was_heard(it):
-            return False
-        if match.removal and match.removal.height < track.since_height:
-            return False
-        if (condition.in_total and it.lasted) or self._lasts_into_term(it):
-            return True
-        if condition.silent:
-            return False
-        is_new = it.height >= track.since_height or (
-            self._is_corrected_in_term(it) and self._is_remade(match)
-        )
-        return is_new and (not track.until_height or self._has_changed_in_term(it))
+    def is_alarm(self, it: Episode) -> bool:
+        """Returns whether an episode is an alarm, also without a firing."""
+        claim = claims.is_claimed(self.table, self.track, it)
+        # A listed alarm stays in doubt, and if it is older than the terms that the mirror knows.
+        return claim or self._was_listed(it, END_US if claim is None else self.track.first_height)
 
-    def _has_changed_in_term(self, it: Episode) -> bool:
-        """Returns whether a reading of an episode was written or corrected in an ended term.
-
-        Without that, what came before the term and what came after it make no alarm together.
-        """
-        track, every = self.track, (it, *within(self.recorded, *it.span))
-        term = range(track.since_height, track.until_height)
-        if any(each.height in term or each.heard_height in term for each in every):
-            return True
-        view = replace(self.table.view, height=term.stop - 1)
-        if corrections.last_height(view, track, *it.span) in term:
-            return True
-        with self._past.reading():
-            return self._past.had_reading_in(it, term)
-        return False
-
-    def _was_heard(self, it: Episode) -> bool | None:
-        """Returns whether a reading of an episode came before its rule ended; None in doubt.
-
-        That includes a reading which a later correction has cut off.
-        """
-        heard = min(each.heard_height for each in (it, *within(self.recorded, *it.span)))
-        if not 0 < self.track.until_height <= heard:
-            return True
-        return self._condition.has_samples and self._search_heard(it)
-
-    def _search_heard(self, it: Episode) -> bool | None:
-        past, until_height = Past(self.table, self.track), self.track.until_height
-        with past.reading():
-            if past.had_reading(it, until_height):
-                return True
-            undone = past.undo(*it.span, after=until_height - 1) if self.track.is_corrected else ()
-            for _, before in undone:
-                if any(past.had_reading(each, until_height) for each in before):
-                    return True
-        return False if past.is_complete else None
-
-    def _lasts_into_term(self, it: Episode) -> bool:
-        second, since_height = self._condition.rule.second, self.track.since_height
-        due_us = block_time_us(self.table.view, since_height) + self._condition.duration_us
-        return bool(second and second.is_timed and it.to_us >= due_us)
-
-    def _is_remade(self, match: Match) -> bool:
-        """Returns whether a corrected episode of earlier readings has or had a part in the term."""
-        track, it = self.track, match.anchor
-        recorded = None if match.removal else lookups.summed(within(self.recorded, *it.span))
-        if recorded and recorded.height >= track.since_height:
-            return True
-        if (was_news := self._was_news(it)) is not None:
-            return was_news
-        if recorded and (recorded.held_us < it.held_us or recorded.score < it.score):
-            return True
-        return self.made_height(match) >= track.since_height
-
-    def _was_news(self, episode: Episode) -> bool | None:
-        """Returns whether it was an alarm before or after a correction in the term; None in doubt.
-
-        It was if it reached into the term, or if that correction made, lengthened or worsened it.
-        Each is compared with the readings just before it, so no later one takes the alarm away.
-        """
-        key = Matching, episode.span, episode.held_us
-        return self.track.cached(key, partial(self._search_news, episode))
-
-    def _search_news(self, episode: Episode) -> bool | None:
-        past, since_height = Past(self.table, self.track), self.track.since_height
-        with past.reading():
-            after = past.stored(*episode.span)
-            for _, before in past.undo(*episode.span, after=since_height - 1):
-                is_news = any(_is_worse(it, before) for it in after if it.may_last) or any(
-                    it.height >= since_height or self._lasts_into_term(it)
-                    for it in before
-                    if it.may_last
-                )
-                if is_news and past.is_complete:
-                    return True
-                after = before
-        return False if past.is_complete else None
-
-    def is_outside_term(self, match: Match, row: Alarm) -> bool:
-        """Returns whether late readings have left only an episode from before or after the rule."""
-        it = match.anchor
-        if self._is_earlier(row):
-            return False
-        if not match.firings and self._was_heard(it) is False:
-            return True
-        if match.firings or it.height >= self.track.since_height or self.is_news(match, 0):
-            return False
-        if self._has_earlier_row(it):
-            return False
-        # In doubt a correction neither dismisses an alarm nor revives one.
-        is_listed = row.verdict != Verdict.UNFOUNDED
-        return not (is_listed and self._is_corrected_in_term(it) and self._was_news(it) is None)
-
-    def _is_corrected_in_term(self, it: Episode) -> bool:
-        height = corrections.last_height(self.table.view, self.track, *it.span)
-        return height >= self.track.since_height
+    def _was_listed(self, it: Episode, before_height: int) -> bool:
+        rows = (row for row in self.rows if row.height < before_height and row.is_founded)
+        return any(it.overlaps(row.from_us, row.to_us) for row in rows)
 
     def made_height(self, match: Match) -> int:
         """Returns the last correction that an alarm may owe its episode to, or 0."""
@@ -247,17 +144,17 @@ class Matching:
     def _matches(self, from_us: int, to_us: int) -> list[Match]:
         current = [it for it in self.current if it.may_last]
         if self._condition.silent:  # buffered readings may put it wholly before the rule
-            current = [
-                it for it in current if self.is_news(Match(it), 0) or self._has_earlier_row(it)
-            ]
+            current = [it for it in current if self.is_alarm(it)]
         if self.track.is_corrected:
             self._search = self._removals((from_us, to_us))
         matches = list[Match]()
         for removal in reversed(self._search.removals):
-            it = removal.episode
-            if removal.height < self.track.since_height and not self._has_earlier_row(it):
+            it, first_height = removal.episode, self.track.first_height
+            if removal.height < first_height and not self._was_listed(it, first_height):
                 continue
             rest = self.current if self._condition.in_total else within(current, *it.span)
+            if (rest or self._condition.silent) and not self.is_alarm(it):
+                continue  # it must take no later episode, and no silence's firing
             current = [each for each in current if each not in rest]  # what is left of it
             if matches and matches[-1].anchor.overlaps(*it.span):  # that joins two
                 rest = [matches.pop().anchor]
@@ -265,14 +162,6 @@ class Matching:
             anchor = it._replace(start_us=start_us, end_us=None if end_us == END_US else end_us)
             matches.append(Match(anchor, removal))
         return sorted([*matches, *map(Match, current)], key=lambda it: it.anchor.start_us)
-
-    def _has_earlier_row(self, episode: Episode) -> bool:
-        """Returns whether an episode was an alarm before a pause of its rule."""
-        earlier = filter(self._is_earlier, self.rows)
-        return any(episode.overlaps(it.from_us, it.to_us) for it in earlier)
-
-    def _is_earlier(self, row: Alarm) -> bool:
-        return row.height < self.track.since_height and row.verdict != Verdict.UNFOUNDED
 
     def _removals(self, span: tuple[int, int]) -> removals.Search:
         track, layers = self.track, (self.current, self.recorded)
@@ -286,7 +175,8 @@ class Matching:
         span = span_of(self.track, firing)
         match = self._match_of(firing, self.near(*span, firing.time_us))
         spans = [] if match and firing.time_us <= match.anchor.to_us else [span]
-        if match is None and self.track.is_corrected and not self.track.lacks_samples:
+        is_waiting = self.track.lacks_samples or self.track.is_stale(*span)
+        if match is None and self.track.is_corrected and not is_waiting:
             every = removals.behind(self._past, span, firing.height)
             causes = (it.span for it in every if it.start_us <= firing.time_us or self._leads(it))
             cause, is_sure = self.track.cached(
@@ -325,13 +215,3 @@ class Matching:
     def _leads(self, it: Episode) -> bool:
         """Returns whether a fast clock has dated an episode's start."""
         return block_time_us(self.table.view, it.first_height) < it.start_us
-
-
-def _is_worse(it: Episode, earlier: list[Episode]) -> bool:
-    """Returns whether none of the earlier episodes was as long and as bad."""
-    return not any(
-        each.may_last
-        and each.to_us - each.start_us >= it.to_us - it.start_us
-        and each.score >= it.score
-        for each in within(earlier, *it.span)
-    )

@@ -31,6 +31,7 @@ from twinledger.mirror.episodes.scans import WORK_MAX
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.reading.view import View
 
 CORRECTIONS_MAX = 500
 SCANS_MAX = 50
@@ -125,17 +126,24 @@ class Past:
 
         None goes on beyond `until_us`.
         """
+        every = self.stretches(self.view, height, from_us, to_us, until_us)
+        held = (it for it in every if it.state == State.HELD)
+        return [it._replace(reason=CUT) if it.end_us == until_us else it for it in held]
+
+    def stretches(
+        self, view: View, height: int, from_us: int, to_us: int, until_us: int
+    ) -> list[Episode]:
+        """Returns the same by the readings of a view, with the stretches that were not checked."""
         margin_us = self.condition.duration_us * (not self.condition.in_total) + MINUTE_US
         while True:
             first_us, last_us = max(from_us - margin_us, 0), to_us + margin_us
             last_us = min(last_us if last_us < self.table.now_us else END_US, until_us)
-            every = within(self._scan(first_us, last_us, height), from_us - 1, to_us)
+            every = within(self._scan(view, first_us, last_us, height), from_us - 1, to_us)
             known = (it for it in every if it.state != State.UNKNOWN)
             if not any(
                 0 < it.start_us <= first_us or it.to_us == last_us < until_us for it in known
             ):
-                held = (it for it in every if it.state == State.HELD)
-                return [it._replace(reason=CUT) if it.end_us == until_us else it for it in held]
+                return every
             margin_us *= _WIDENING
 
     def ended(self, it: Episode, end_us: int, height: int = 1) -> Episode:
@@ -145,7 +153,7 @@ class Past:
         layer = Layer(self.table.store, self.track, as_recorded=True)
         stored = layer.pieces(it.start_us, end_us) if height == 1 else []
         if stored[1:] and not self.condition.silent:  # so a long one costs only its last piece
-            scanned = self._scan(stored[-1].start_us, end_us, height, stored[:-1])
+            scanned = self._scan(self.view, stored[-1].start_us, end_us, height, stored[:-1])
         else:
             scanned = self.before(height, it.start_us + 1, end_us, end_us)
         if scanned:
@@ -155,21 +163,22 @@ class Past:
         return cut._replace(moment_us=end_us - 1, peak=None, peak_us=None, reason=CUT)
 
     def _scan(
-        self, from_us: int, to_us: int, height: int, earlier: Sequence[Piece] = ()
+        self, view: View, from_us: int, to_us: int, height: int, earlier: Sequence[Piece] = ()
     ) -> list[Episode]:
-        track, inputs, key = self.track, self.track.inputs, (from_us, to_us, height, len(earlier))
+        track, inputs = self.track, self.track.inputs
+        key = view.height, from_us, to_us, height, len(earlier)
         if key in self._scans:
             return self._scans[key]
         if self.is_complete and len(self._scans) < SCANS_MAX and self._readings > 0:
             request = Request(inputs, from_us, to_us, corrected_by=height - 1)
             count = max(self._readings // len(inputs.series), 1)
-            ((own, end_us),) = readings.load(self.view, [request], count)
+            ((own, end_us),) = readings.load(view, [request], count)
             self._readings -= len(own)
             scanner = Scanner(self.condition, (it.column for it in inputs.sources if it.bound))
             pieces, end_us = scanner.scan(own, from_us, end_us, self.table.now_us, WORK_MAX)
             if end_us == to_us:
                 every = episodes_of(self.condition, [*earlier, *pieces])
-                self._scans[key] = [lookups.with_heights(self.view, track, it) for it in every]
+                self._scans[key] = [lookups.with_heights(view, track, it) for it in every]
                 return self._scans[key]
         self.is_complete = False
         return []
@@ -202,18 +211,14 @@ class Past:
         until_us = max(self._held_until_us(height, *each) for each in (first, *last))
         return min(until_us, it.to_us) - first[0]
 
-    def had_reading(self, it: Episode, height: int) -> bool:
-        """Returns whether a sample within an episode was recorded before a block."""
-        wanted = [Lookup(each, *it.span, False) for each in self.track.inputs.series]
-        return any(nearest(replace(self.view, height=height - 1), wanted, 1))
-
-    def had_reading_in(self, it: Episode, heights: range) -> bool:
+    def has_reading(self, it: Episode, heights: range) -> bool:
         """Returns whether one of some blocks has a reading within an episode. In doubt it has."""
+        if it.height < heights.stop or it.heard_height in heights:
+            return it.height >= heights.start
         wanted = [Lookup(each, *it.span, True) for each in self.track.inputs.sources]
-        every = nearest(replace(self.view, height=heights.stop - 1), wanted, READINGS_MAX)
-        return any(
-            len(own) >= READINGS_MAX or any(each[3] in heights for each in own) for own in every
-        )
+        count = READINGS_MAX if heights.start else 1
+        every = nearest(replace(self.view, height=heights.stop - 1), wanted, count)
+        return any(len(own) >= count or any(each[3] in heights for each in own) for own in every)
 
     def _held_until_us(self, height: int, time_us: int, heard_height: int) -> int:
         """A value holds for as long as the ledger has known it."""

@@ -112,7 +112,7 @@ def _episodes(
         own = (each.height for each in every if it.overlaps(each.from_us - 1, each.to_us))
         if (height := min(own, default=0)) and past.known_us(it, height) >= duration_us:
             first.append(Removal(past.ended(it, past.horizon_us(height)), height))
-    in_term = [it for it in first if it.height >= past.track.since_height]
+    in_term = [it for it in first if it.height >= past.track.first_height]
     remaining = [it for it, _ in first if within(taken, *it.span)]
     shortened = [it for it, _ in in_term if it in remaining]
     gone, longer, between = [it for it, _ in in_term if it not in shortened], [], []

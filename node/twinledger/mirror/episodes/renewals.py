@@ -110,7 +110,7 @@ def _renew(matching: Matching) -> None:
         time_us = END_US if row.state == AlarmState.PENDING else row.time_us
         near = matching.near(row.from_us, row.to_us, time_us)
         near = near or matching.survivors(row.from_us, row.to_us)
-        if near := [it for it in near if not matching.is_outside_term(it, row)]:
+        if near := [it for it in near if it.firings or matching.is_alarm(it.anchor)]:
             near[0].rows.append(row)
         elif row.state != AlarmState.PENDING:
             result.append((_without_episode(matching, row, None), []))
@@ -159,7 +159,8 @@ def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
     is_part = is_part and matching.table.has_closings(*matching.key[:2])
     is_ready = not (is_part or matching.track.awaits_layer(anchor.start_us, anchor.to_us))
     is_ready &= not matching.track.is_stale(anchor.start_us, anchor.start_us + 1)
-    if not (known or firings or (is_ready and matching.is_news(match, free_us))):
+    is_ready &= free_us < anchor.to_us
+    if not (known or firings or (is_ready and matching.is_alarm(anchor))):
         return None
     alarm = match.rows[0] if match.rows else _new(matching, anchor.start_us)
     verdict = Verdict.AGREED if firings else Verdict.MISSED
@@ -176,10 +177,9 @@ def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
 
 def _dated(matching: Matching, match: Match, alarm: Alarm, free_us: int) -> Alarm:
     """Returns an alarm without a firing with its block and its time."""
-    anchor, known = match.anchor, (it for it in match.rows if it.state != AlarmState.PENDING)
-    founded = (it for it in known if it.verdict != Verdict.UNFOUNDED)
+    anchor, founded = match.anchor, (it for it in match.rows if it.is_founded)
     last = max(founded, key=attrgetter("height", "known_us"), default=None)
-    # One from before a pause keeps its date, by which it is known to be of an earlier term.
+    # One from before a pause keeps its date, since a new one would lie in the present term.
     if last and (last.height < matching.track.since_height or not _was_a_part(last, alarm, anchor)):
         names = ("version", "height", "block_time_us", "known_us")
         alarm = alarm._replace(**{it: getattr(last, it) for it in names})

@@ -242,7 +242,15 @@ class Roster:
         inputs = inputs_of_track(view, track)
         following = [it for it in every if it.since > term.since]
         later = self._first(view, track.twin_id, track.rule, following)
-        since = max(term.since, _private_since(inputs) if self.is_private else 0)
+        begun = _private_since(inputs) if self.is_private else 0
+        since, is_in_order = (
+            max(term.since, begun),
+            track.terms_digest == _digest(every, term.since),
+        )
+        own = (it for it in every if it.version == term.version and begun < it.until <= term.since)
+        track.earlier_terms = tuple(
+            range(max(it.since, begun), it.until) for it in own if is_in_order
+        )
         old_since, old_until, track.is_sealed = track.since_height, track.until_height, False
         track.since_height, track.until_height = since, term.until
         track.next_term_height = later.since_height if later else 0

@@ -34,8 +34,7 @@ class Track:
     """The first attributes are its row.
 
     Attributes:
-        since_height: From which block the version binds the twin. Earlier readings have episodes,
-            but raise no alarm.
+        since_height: From which block the version binds the twin.
         until_height: The block that ended that; 0 until then.
         judged_version: The rule's events up to this version of the twin are in `episode_firings`.
         is_corrected: Whether it also keeps the episodes of the samples as they were recorded.
@@ -46,6 +45,7 @@ class Track:
         prefixes: The sum of the first pieces of an episode that goes on, by `as_recorded`.
         retry_us: Until when it rests, because old samples could not be read.
         terms_digest: Of the earlier terms that it has gone through. Its row has it in `sources`.
+        earlier_terms: The blocks of those that had its version.
         next_term_height: The block with which the next term begins, or 0. It reads no later one.
         is_sealed: Whether that block is taken in, so that its backlog can only shrink.
         is_resumed: Whether its version has a later term, whose alarms it must leave alone.
@@ -73,6 +73,7 @@ class Track:
     prefixes: dict[bool, Piece] = field(default_factory=dict)
     retry_us: int = 0
     terms_digest: str = ""
+    earlier_terms: tuple[range, ...] = ()
     next_term_height: int = 0
     is_sealed: bool = False
     is_resumed: bool = False
@@ -124,6 +125,16 @@ class Track:
     def layers(self) -> tuple[bool, ...]:
         """The values of `as_recorded` that its episodes have."""
         return (False, True) if self.is_corrected else (False,)
+
+    @property
+    def terms(self) -> tuple[range, ...]:
+        """The blocks in which its version has bound the twin, up to the end of this term."""
+        return *self.earlier_terms, range(self.since_height, self.until_height or END_US)
+
+    @property
+    def first_height(self) -> int:
+        """The first of those blocks."""
+        return self.terms[0].start
 
     @property
     def is_finished(self) -> bool:

@@ -19,6 +19,7 @@ from tests.support.mirror.alarm_stories import (
 )
 from tests.support.mirror.episodes import Watched
 from twinledger.mirror.episodes import scans
+from twinledger.mirror.episodes.alarm_rows import Alarm
 
 pytestmark = pytest.mark.slow
 
@@ -29,6 +30,7 @@ OTHERS = [
     "telemetry.heat - before.telemetry.heat > 2",
     "silent(telemetry.heat) for 10m",
 ]
+MIXED = [*[f"{HOT} for 10m"] * 3, HOT, *OTHERS]
 
 
 @pytest.fixture
@@ -61,15 +63,17 @@ def mirrors(box, tmp_path, monkeypatch):
 
 
 def keep_up(box, stories, founded):
-    """Does all work, and checks that no correction has dismissed an alarm."""
-    rows = {*box.stored("SELECT twin_id, alarm_id FROM episode_alarms WHERE state = 'open'")}
-    kept = {
-        *box.stored("SELECT twin_id, alarm_id FROM episode_alarms WHERE verdict != 'unfounded'")
-    }
-    for twin_id, _ in founded - kept:
-        assert (minute_of(box.chain.now_us), "send") in [it[:2] for it in stories[twin_id].steps]
+    """Does all work, and checks that nothing but new readings has dismissed an alarm."""
+    rows = map(Alarm._make, box.stored("SELECT * FROM episode_alarms WHERE verdict != 'unfounded'"))
+    kept, now = {(it.twin_id, it.alarm_id): it for it in rows}, minute_of(box.chain.now_us)
+    for twin_id, _ in founded - kept.keys():
+        assert (now, "send") in [it[:2] for it in stories[twin_id].steps], stories[twin_id]
     founded.clear()
-    founded |= rows
+    for key, it in kept.items():
+        # A silence that ends in the very moment in which it reaches its duration is no episode.
+        is_tie = "silent" in stories[it.twin_id].condition and minute_of(it.start_us) == now - 10
+        if it.state == "open" and not is_tie:
+            founded.add(key)
 
 
 def stumble(box, chance, steps):
@@ -130,8 +134,7 @@ def test_mirrors_agree_on_totals_two_series_jumps_and_silences(mirrors):
 @pytest.mark.parametrize("box", [False, *only_full([True])], indirect=True)
 def test_mirrors_agree_on_readings_from_before_their_rule(mirrors, seeds):
     """In these, corrections take each other back, or a late reading ends an episode before it."""
-    conditions = [*[f"{HOT} for 10m"] * 3, HOT, *OTHERS]
-    for story, (live, *others) in mirrors(conditions, is_late=True, seeds=seeds):
+    for story, (live, *others) in mirrors(MIXED, is_late=True, seeds=seeds):
         assert others == [live] * 3, story
 
 
@@ -180,17 +183,11 @@ def test_after_a_rule_has_ended_a_late_reading_takes_its_alarm_back_but_no_corre
     assert figures == {"short": [], "corrected": [(22, 34, 14.0)]}
 
 
-@pytest.mark.full
-def test_no_mirror_lacks_an_excursion_across_new_versions_and_pauses(mirrors):
-    def span(alarm):
-        spans = [(it[0], it[1] or math.inf) for it in (alarm.figures, alarm.before) if it]
-        return min(spans)[0], max(it[1] for it in spans)
-
-    for story, every in mirrors([f"{HOT} for 10m"], has_terms=True):
-        for start, end in (span(it) for own in every for it in own):
-            assert all(any(a <= end and start <= b for a, b in map(span, it)) for it in every), (
-                story
-            )
+@pytest.mark.parametrize("seeds", [(137, 165, 320, 23, 144, 167, 349), *only_full([()])], ids=str)
+@pytest.mark.parametrize("box", [False, *only_full([True])], indirect=True)
+def test_mirrors_agree_and_keep_their_alarms_across_new_versions_and_pauses(mirrors, seeds):
+    for story, (live, *others) in mirrors(MIXED, has_terms=True, seeds=seeds):
+        assert others == [live] * 3, story
 
 
 @pytest.mark.full

@@ -1,0 +1,89 @@
+"""Decides which episodes are alarms of a version of a rule, also without a firing.
+
+A term of the version claims an episode that is long enough before the term's end, if
+
+1. one of its readings was written in the term, or
+2. it goes on for the duration after the term's start, and has a reading from before its end, or
+3. a correction in the term made, lengthened or worsened it, or
+4. it overlaps an episode that was claimed just before a correction.
+
+The last two look at the episodes as they were at that correction's block, which nothing can change.
+So neither a correction nor the end of a term takes a claim away; only a late reading can.
+"""
+
+from dataclasses import replace
+from functools import partial
+
+from twinledger.mirror.episodes import corrections
+from twinledger.mirror.episodes.alarm_rows import AlarmTable
+from twinledger.mirror.episodes.past import Past
+from twinledger.mirror.episodes.pieces import END_US, Episode, State, hull, within
+from twinledger.mirror.episodes.sources import block_time_us
+from twinledger.mirror.episodes.splices import Layer
+from twinledger.mirror.episodes.tracks import Track
+
+
+def is_claimed(table: AlarmTable, track: Track, it: Episode) -> bool | None:
+    """Returns whether a term of a track's version claims an episode; None in doubt."""
+    past = Past(table, track)
+    span = (0, END_US) if past.condition.in_total else it.span
+    with past.reading():
+        if _has_claim(past, it):
+            return True
+        if corrections.last_height(table.view, track, 0, span[1]) < track.first_height:
+            return False
+        if (claim := track.cached((is_claimed, span), partial(_search, past, span))) is not None:
+            return claim
+        recorded = past.stored(*span, as_recorded=True)  # beyond the limits, these stand in
+        return _is_worse(it, recorded) or any(_has_claim(past, each) for each in recorded) or None
+    return None
+
+
+def _has_claim(past: Past, it: Episode) -> bool:
+    """Tests the first two cases. A total counts a twin's whole life, and a silence no readings."""
+    condition, second = past.condition, past.condition.rule.second
+    for term in past.track.terms:
+        end_us = END_US if term.stop == END_US else block_time_us(past.view, term.stop)
+        to_us = min(it.to_us, end_us)
+        if to_us - it.start_us < max(condition.duration_us * (not condition.in_total), 1):
+            continue
+        due_us = block_time_us(past.view, term.start) + condition.duration_us
+        if condition.in_total or (second and second.is_timed and to_us >= due_us):
+            if condition.silent or past.has_reading(it, range(term.stop)):
+                return True
+        elif not condition.silent and past.has_reading(it, term):
+            return True
+    return False
+
+
+def _search(past: Past, span: tuple[int, int]) -> bool | None:
+    """Tests the last two cases, from the newest correction backwards."""
+    track, view = past.track, past.view
+    before = Layer(past.table.store, track).episodes(span[0] - 1, span[1])
+    while past.is_complete:
+        # A value from before a dropout would hold through it.
+        from_us = min([span[0], *(it.start_us for it in before if it.state == State.DROPOUT)])
+        wanted = corrections.with_previous(view, track.inputs, from_us, span[1])
+        height = max((it.height for it in corrections.newest(view, wanted, 1)), default=0)
+        if height < track.first_height:
+            return False
+        until_us = max(past.horizon_us(height), block_time_us(view, height) + 1)
+        view, period = replace(view, height=height - 1), (min(span[0], until_us - 1), span[1])
+        before = past.stretches(view, height, *period, until_us)
+        held = [it for it in within(before, *span) if it.state == State.HELD]
+        if any(_has_claim(past, it) for it in held):
+            return True
+        if past.is_complete and any(height in term for term in track.terms):
+            after = past.stretches(replace(view, height=height), height + 1, *period, until_us)
+            if any(_is_worse(it, held) for it in within(after, *span) if it.state == State.HELD):
+                return True
+        span = hull([span, *(it.span for it in held)])
+    return None
+
+
+def _is_worse(it: Episode, earlier: list[Episode]) -> bool:
+    """Returns whether none of the earlier episodes was as long and as bad."""
+    return not any(
+        each.to_us - each.start_us >= it.to_us - it.start_us and each.score >= it.score
+        for each in within(earlier, *it.span)
+    )
