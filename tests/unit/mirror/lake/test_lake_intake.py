@@ -25,7 +25,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.mirror.lake.checking import check_lake
 from twinledger.mirror.lake.keeping import compaction, intake, keeper, store
 from twinledger.mirror.lake.report import read_report, warnings_of
-from twinledger.segments.files import SegmentFile
+from twinledger.segments.files import SEAL, SegmentFile
 from twinledger.segments.leaves import Leaf
 from twinledger.twins.series.corrections import SampleChange
 
@@ -123,6 +123,17 @@ def test_a_flood_of_refusals_is_summarized_and_never_sealed(site, owner, monkeyp
     site.record({site.a: [(T, 1e300)], site.b: [(T, 2.0)], site.c: [(T, 1e300)]})
     owner.catch_up(DAY_US, may_fail=True)
     assert (owner.values(), omitted(owner, site), site.seals) == ([2.0], [(1, "BAD_SEGMENT")], ())
+
+
+def test_a_blank_in_the_authors_own_file_is_refused_and_holds_up_no_seal(site, owner):
+    def spoil(packed, raw):
+        raw = b"".join(SegmentFile.of(raw, packed.root, SEAL).without([site.a]))
+        return packed._replace(file=sha256(raw).digest()), raw
+
+    site.commit([Leaf(site.a, [T], [1.0]), Leaf(site.b, [T], [2.0])], site.at.day, spoil=spoil)
+    owner.seal_now()
+    assert (owner.values(), omitted(owner, site)) == ([2.0], [(1, "BAD_SEGMENT")])
+    assert site.seals
 
 
 def test_a_call_that_hangs_holds_up_no_later_segment(site, owner):

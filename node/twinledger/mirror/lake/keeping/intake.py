@@ -279,7 +279,10 @@ class Intake:
                 leaves = [it for it in leaves if wanted.covers(it.key, it.key)]
             with self._work.state() as state:
                 counted, refused = judge.leaves(state, at.day, entry, leaves)
-            omissions += refused
+            # A blank in the author's own file never arrives.
+            omissions += (
+                it._replace(code=fault.value) if it.code == MISSING else it for it in refused
+            )
             if counted and entry.corrects:
                 sealed = [as_sealed(each, entry) for each in counted]
                 tables.append(rows.correction_table(sealed, heights))
