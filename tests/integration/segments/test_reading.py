@@ -6,6 +6,7 @@ from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
 from itertools import islice
+from unittest.mock import Mock
 
 import pytest
 
@@ -24,6 +25,7 @@ from twinledger.client import (
 )
 from twinledger.client.delivery.private import corrections
 from twinledger.client.private_series.reading import late_segments
+from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.proofs import false_seal
 from twinledger.exchange.archive.reading import read_archive
 from twinledger.exchange.records import EarlierModels, SampleRun
@@ -226,6 +228,21 @@ def test_a_correction_follows_an_unsharing_and_a_lost_race_is_reported(ward, mon
         twins.correct(*ward.pulse, ward.at, 61, reason="slip")
     assert twins.get(ward.twins[0]).latest == {"pulse": 61}
     assert [it.reason for it in twins.corrections(*ward.pulse)] == ["slip", "loose"]
+
+
+def test_a_correction_whose_effect_cannot_be_read_still_gives_its_receipt(ward, monkeypatch):
+    twins, send = ward.client.twins, corrections.send_corrections
+    ward.add((0, 60))
+
+    async def last(*arguments, **options):
+        monkeypatch.setattr(
+            SeriesPages, "read", Mock(side_effect=LedgerError(Code.CONNECTION_LOST))
+        )
+        return await send(*arguments, **options)
+
+    monkeypatch.setattr(corrections, "send_corrections", last)
+    with pytest.warns(LedgerWarning, match="is recorded, but its effect could not be read"):
+        assert twins.correct(*ward.pulse, ward.at, 61, reason="slip").receipts
 
 
 @pytest.mark.parametrize(

@@ -8,11 +8,13 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from itertools import groupby
 
+from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.hours import Hour
 from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
@@ -74,7 +76,7 @@ class PrivateHours:
     async def check(
         self, changes: Sequence[SampleChange], receipts: Iterable[TransactionReceipt]
     ) -> None:
-        """Raises HOUR_CHANGED unless each change of these transactions has met its sample."""
+        """Raises HOUR_CHANGED if a change of these transactions has not met its sample."""
         ids, lost = {it.transaction_id for it in receipts}, Counter(it.time_us for it in changes)
         try:
             for period in _periods(lost):
@@ -82,8 +84,12 @@ class PrivateHours:
                     own = (it for it in page.corrections if it.origin.transaction_id in ids)
                     lost -= Counter(change.time_us for it in own for change in it.changes)
         except LedgerError as error:
-            detail = f"{error.detail}; the correction was sent, so list the corrections to see it"
-            raise LedgerError(error.code, detail) from error
+            text = (
+                f"The correction of {self._name} is recorded, but its effect could not be read"
+                f" ({error.code}). List the corrections to see whether another came first."
+            )
+            warn([Finding("NOT_CHECKED", text)])
+            return
         if lost:
             detail = (
                 f"somebody else changed {self._name} at {Timestamp(min(lost)).isoformat()} first;"
