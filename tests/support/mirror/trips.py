@@ -110,6 +110,7 @@ class Trips(Archive):
 
 def disputes(trips: Trips) -> dict[str, Case]:
     """Returns the evidence of the cases in which a reader must name the right company."""
+    earlier = {*trips.samples}
     trips.log(trips.carried("goes-on"), ("09:40", "10:30"))
     trips.log(trips.carried("second-leg"), ("10:05", "11:00"))
     trips.log(trips.carried("before-pickup"), ("07:10", "07:55"))
@@ -123,4 +124,4 @@ def disputes(trips: Trips) -> dict[str, Case]:
     trips.run(op.report_custody("taken-over", "polar", "no answer since Monday", lost=False))
     trips.hand_over("taken-over", "swift", at("10:00"), signers=("utility", "swift"))
     trips.log("taken-over", ("09:40", "10:30"))
-    return {box: trips.evidence(box) for box in [*trips.samples]}
+    return {box: trips.evidence(box) for box in [*trips.samples] if box not in earlier}

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Row, Select, func, or_, select
 
 from twinledger.client import Proof
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import EventKind, Receipt
@@ -120,7 +121,7 @@ class _Building:
     def _lost_us(self) -> set[int]:
         """The times at which no reading ends an episode: the next are others', or it is retired."""
         inputs = self._dispute.inputs
-        lost_us = {each[0] for it in inputs.sources for each in it.lost}
+        lost_us = {us for it in inputs.sources for each in it.lost for us in each[:2]}
         return lost_us | {inputs.end_us} if inputs.condition.has_samples else lost_us
 
     def _times_us(self) -> list[int]:
@@ -302,6 +303,7 @@ class _Building:
         if (creation := self._update(1)) and creation.height > opening:
             opening = creation.height
             self._draft.insist(self._receipt(creation))
+            self._add_creation(opening, end_version if end_height == opening else INT_MAX)
         self._add_state(opening)
         update = readable.updates(self._view, self._id)
         times = event_time(update), update.c.block_time_us
@@ -316,6 +318,7 @@ class _Building:
             if count == _SALES_MAX:
                 raise _too_large(f"over {_SALES_MAX} sales")
             self._add_sale(version)
+            self._add_block(height, version)
             if height == end_height and (entered := self._update(end_version)):
                 self._draft.insist(self._receipt(entered))  # it shows which came first
             if min(times_us) >= until_us:
@@ -325,6 +328,29 @@ class _Building:
         if any(it.start_us < until_us for it in episodes):
             query = select(update.c.version).where(update.c.height > opening, before)
             self._add_receipts(query.order_by(update.c.version))
+
+    def _add_creation(self, height: int, end_version: int) -> None:
+        """No state shows the owner before a sale in the block that created the twin."""
+        update = readable.updates(self._view, self._id)
+        query = select(event_time(update), update.c.block_time_us).where(
+            update.c.kind == EventKind.TWIN_TRANSFERRED.value,
+            update.c.height == height,
+            update.c.version < end_version,
+        )
+        sold_us = max(map(min, self._view.rows(query)), default=0)
+        if any(it.start_us < sold_us for layer in self._layers for it in layer.episodes):
+            detail = (
+                f"{self._id} was sold in the block that made it, so no file shows who had it before"
+            )
+            advice = "Name a period that begins after that sale, or ask for evidence of a period."
+            raise LedgerError(Code.BAD_REQUEST, detail, next_step=advice)
+        self._add_block(height, INT_MAX)
+
+    def _add_block(self, height: int, end_version: int) -> None:
+        """Adds the receipts that show a block to hide no sale before a version."""
+        update = readable.updates(self._view, self._id).c
+        own = update.height == height, update.version < end_version
+        self._add_receipts(select(update.version).where(*own).order_by(update.version))
 
     def _add_receipts(self, versions: Select[Any]) -> None:
         """Adds those of some updates, unless they are too many."""

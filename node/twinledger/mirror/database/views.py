@@ -43,13 +43,13 @@ _AFFECTED: Final = """u.twin_id, u.version, u.kind, f.height, f.transaction_inde
 _SPAN: Final = "TIME(from_us) AS from_time, TIME(to_us) AS to_time, from_us, to_us"
 _BEFORE_ENTRY: Final = """EXISTS (SELECT 1 FROM changes n
                 WHERE n.twin_id = o.twin_id AND n.key = 'owner' AND n.version {} o.version
-                AND ((n.height, coalesce(n.transaction_index, 0)) < (e.height, e.transaction_index)
-                    OR n.height = e.height AND n.text = e.giver
-                    AND coalesce(n.transaction_index, 0) = e.transaction_index))"""
+                AND (n.height, coalesce(n.transaction_index, 0)) <= (e.height, e.transaction_index)
+                AND NOT EXISTS (SELECT 1 FROM updates u
+                    WHERE u.twin_id = n.twin_id AND u.height = n.height AND u.version < n.version
+                    AND u.kind IN ('TWIN_HANDED_OVER', 'CUSTODY_REPORTED')))"""
 """Whether a sale precedes the twin's first entry. A later one moved no thing by itself.
 
-With `>=` it is the sale `o`, and with `>` the next. In the entry's own transaction, those came
-first that lead to its giver.
+With `>=` it is the sale `o`, and with `>` the next.
 """
 
 VIEWS: Final = {

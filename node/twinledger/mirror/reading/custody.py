@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Select, or_, select
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.reading.answers import Page
@@ -26,6 +27,7 @@ from twinledger.twins.records import Origin
 
 CREATION: Final = "creation"
 _REPORTS: Final = [each.value for each in CustodyKind if each.is_report]
+_ENTERING: Final = EventKind.TWIN_HANDED_OVER.value, EventKind.CUSTODY_REPORTED.value
 _ENTRY: Final = schema.custody_entries.c
 _CHANGE: Final = schema.changes.c
 
@@ -138,7 +140,12 @@ def _leg(view: View, row: Any, following: Any) -> Leg:
 
 
 def _owners(view: View, twin_ids: Sequence[str]) -> dict[str, list[Any]]:
-    query = select(schema.changes).where(
+    update = schema.updates.c
+    follows_entry = select(update.version).where(
+        *(update.twin_id == _CHANGE.twin_id, update.height == _CHANGE.height),
+        *(update.version < _CHANGE.version, update.kind.in_(_ENTERING)),
+    )
+    query = select(schema.changes, follows_entry.exists().label("follows_entry")).where(
         _CHANGE.twin_id.in_(listed_ids(view, twin_ids)),
         _CHANGE.key == "owner",
         _CHANGE.height <= view.height,
@@ -161,7 +168,7 @@ def _owner_legs(rows: Sequence[Any], first_entry: Any = None) -> Iterator[Leg]:
             from_us = max(from_us, INT_MIN if leg.from_us is None else leg.from_us)
             if row.copied_at_height is not None:
                 leg = replace(leg, exact=bool(first_entry and first_entry.giver == leg.member))
-        if from_us is not None and first_entry and not _is_before(row, from_us, first_entry, rows):
+        if from_us is not None and first_entry and not _is_before(row, from_us, first_entry):
             break
         if leg is not None:
             yield replace(leg, to_us=from_us)
@@ -171,21 +178,11 @@ def _owner_legs(rows: Sequence[Any], first_entry: Any = None) -> Iterator[Leg]:
         yield leg
 
 
-def _is_before(sale: Any, from_us: int, entry: Any, sales: Sequence[Any]) -> bool:
-    """A sale after a twin's first entry moved no thing by itself, whatever time it states.
-
-    Within the entry's own transaction, those came first that lead to its giver.
-    """
-    if from_us >= entry.since_us or _position(sale) > _position(entry):
-        return False
-    return _position(sale) < _position(entry) or any(
-        it.version >= sale.version and _position(it) == _position(entry) and it.text == entry.giver
-        for it in sales
-    )
-
-
-def _position(row: Any) -> tuple[int, int]:
-    return row.height, row.transaction_index or 0
+def _is_before(sale: Any, from_us: int, entry: Any) -> bool:
+    """A sale after a twin's first entry moved no thing by itself, whatever time it states."""
+    position = sale.height, sale.transaction_index or 0
+    is_earlier = position <= (entry.height, entry.transaction_index) and not sale.follows_entry
+    return bool(from_us < entry.since_us and is_earlier)
 
 
 def tenures(view: View, twin_ids: Sequence[str], holder: Holder) -> dict[str, list[Tenure]]:

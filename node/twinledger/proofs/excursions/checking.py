@@ -199,7 +199,10 @@ def _episodes(
 ) -> list[Episode]:
     if judge is None:
         return _stated(claim, readings, as_recorded=as_recorded)
-    holes_us = sorted(it.from_us for it in readings.gaps if it.kind not in _WORDS_ONLY)
+    gaps = [it for it in readings.gaps if it.kind not in _WORDS_ONLY]
+    # Public readings can lie within a gap. An overhang has the next period's own readings.
+    whole = (*readings.withheld, *(it for it in gaps if it.kind is not GapKind.PRIVATE))
+    holes_us = sorted([*(it.from_us for it in gaps), *(it.to_us for it in whole)])
     samples = readings.as_recorded() if as_recorded and readings.corrections else readings.current
     episodes = scan(judge, samples, holes_us)
     # The series' record says whether it has any reading before the period.

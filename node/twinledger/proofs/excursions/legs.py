@@ -59,8 +59,10 @@ def check_legs(claim: ExcursionClaim, records: Records) -> tuple[list[Leg], list
     legs = []
     if not entries or entries[0].since_us > claim.from_us:
         owners, until_version = _owners(claim, records, entries[0] if entries else None)
-        is_proven = _unshown(records, until_version) < _SALE_AND_BACK
+        is_proven = _is_shown(records, until_version)
         legs = [it._replace(is_proven=is_proven) for it in owners]
+        end_us = entries[0].since_us if entries else claim.to_us
+        legs = [it for it in _since_creation(records, legs, until_version) if it.from_us < end_us]
     for it in entries:
         if not legs or it.receiver != legs[-1].custodian:
             if legs and it.kind is CustodyKind.TAKE_OVER:
@@ -87,18 +89,46 @@ def _entries(claim: ExcursionClaim, state: State) -> list[CustodyEntry]:
     return [entry for _, entry in run]
 
 
-def _unshown(records: Records, until_version: int) -> int:
-    """Returns how many updates after the first state, and before a version, have no receipt."""
-    first, versions = records.states[0].twin.version, {it.event.version for it in records.events}
+def _unshown(records: Records, state: State, until_version: int) -> int:
+    """Returns how many updates after a state, and before a version, have no receipt."""
+    first, versions = state.twin.version, {it.event.version for it in records.events}
     return until_version - first - 1 - sum(first < it < until_version for it in versions)
+
+
+def _is_shown(records: Records, until_version: int) -> bool:
+    """Returns whether no sale can be hidden. Another in its block would mask a single one."""
+    sales = (it for it in records.events if it.event.kind is EventKind.TWIN_TRANSFERRED)
+    return _unshown(records, records.states[0], until_version) < _SALE_AND_BACK and not any(
+        _unshown(records, state, it.event.version) > 0
+        for it in sales
+        if it.event.version <= until_version and (state := records.at(it.header.height - 1))
+    )
+
+
+def _since_creation(records: Records, legs: list[Leg], until_version: int) -> list[Leg]:
+    """Marks the owners before the first state as unproven, if its block can have a sale."""
+    first = records.states[0]
+    time_us, end = first.header.time_us, min(first.twin.version + 1, until_version)
+    others = (it.event for it in records.events if it.event.kind is not EventKind.TWIN_TRANSFERRED)
+    shown = {it.version for it in others if 1 < it.version < end}
+    earlier = [it for it in legs if it.from_us < time_us]
+    if not earlier or len(shown) + 2 >= end:
+        return legs
+    rest = [earlier[-1]._replace(from_us=time_us), *legs[len(earlier) :]]
+    return [*(it._replace(is_proven=False) for it in earlier), *rest]
+
+
+def _own_event(records: Records, entry: CustodyEntry) -> int | None:
+    """Returns the position of an entry's event, if the file has its receipt."""
+    own = entry.origin.transaction_id, EVENT_KINDS[entry.kind]
+    events = enumerate(records.events)
+    return next((at for at, it in events if (it.transaction_id, it.event.kind) == own), None)
 
 
 def _before(records: Records, entry: CustodyEntry) -> list[Happened]:
     """Returns the events before an entry's own; without its receipt, those of earlier blocks."""
-    own = entry.origin.transaction_id, EVENT_KINDS[entry.kind]
-    for count, it in enumerate(records.events):
-        if (it.transaction_id, it.event.kind) == own:
-            return records.events[:count]
+    if (own := _own_event(records, entry)) is not None:
+        return records.events[:own]
     return [it for it in records.events if it.header.height < entry.origin.height]
 
 
@@ -119,7 +149,8 @@ def _owners(
     earlier = _before(records, entry) if entry else records.events
     sales = [it for it in earlier if it.event.kind is EventKind.TWIN_TRANSFERRED]
     sales = [it for it in sales if first.header.height < it.header.height]
-    legs = [Leg(first.twin.owner, claim.from_us, OWNER)]
+    owner = entry.giver if entry and end <= first.header.height else first.twin.owner
+    legs = [Leg(owner, claim.from_us, OWNER)]
     for state in later:
         while sales and sales[0].header.height <= state.header.height:
             header, _, event, applied = sales.pop(0)
@@ -135,6 +166,10 @@ def _owners(
         if state.header.height < end:
             require(state.twin.owner == legs[-1].custodian, "it lacks a sale")
     require(entry is None or entry.giver == legs[-1].custodian, "it lacks a sale")
-    versions = [it.twin.version + 1 for it in records.states if it.header.height >= end - 1]
-    versions += [it.event.version for it in records.events if it.header.height >= end]
+    own = _own_event(records, entry) if entry else None
+    if own is not None:
+        return legs, records.events[own].event.version
+    states = [it for it in records.states if it.header.height >= end] or [records.last]
+    versions = [it.twin.version + 1 for it in states]
+    versions += [it.event.version for it in records.events if it.header.height > end]
     return legs, min(versions)

@@ -180,3 +180,21 @@ def test_making_a_series_private_changes_nothing_that_its_public_readings_show(
     excursion = before.partition(" The rule was set")[0]
     assert excursion.endswith("50 minutes, peak 12.5. utility (the owner) had it the whole time.")
     assert answer().startswith(f"{excursion} WITHHELD")
+
+
+@pytest.mark.parametrize("condition", ["telemetry.heat > 8", "telemetry.heat * 2 > 16"])
+def test_no_public_reading_holds_through_a_withheld_period(ward: Rig, lake, verifiers, condition):
+    twin_id, rule = f"tun-{len(condition)}", f"edition 2 when {condition} for 30m then raise warm"
+    ward.write(op.create_twin(twin_id), *adopted(definition(rule, twin_id, f'twin "{twin_id}"')))
+    ward.write(op.record(twin_id, {"heat": [(START_US + n * HOUR_US // 6, 9) for n in range(5)]}))
+    ward.write(op.bind_series(twin_id, ["heat"], [f"identity:{NURSE}"]))
+    readers = sorted(f"identity:{it}" for it in (NURSE, GUEST))
+    ward.write(op.bind_series(twin_id, ["heat"], readers, replaces=True))
+    now_us = ward.ledger.twins.get(twin_id).private_series[0].latest.from_us
+    ward.ledger.twins.record(twin_id, {"heat": [(now_us + 1, 9), (now_us + 2, 5)]})
+    ward.run(lake.wait_for_height(ward.ledger.linearize()))
+    ward.wait_for(ward.ledger.linearize())
+    request = CaseRequest(twin_id, START_US, now_us + HOUR_US, alarm="warm")
+    proof = ward.run(make_case(ward.mirror, GUEST, request)).proof
+    assert proof.proven.claim.facts["figures"]["held_us"] // 60_000_000 == 40
+    assert verifiers.agreed([ProofFile(twin_id, proof.raw, proof.proven.chain_id)]) == {"PROVEN": 1}

@@ -13,6 +13,7 @@ from tests.support.clients.verifiers import verifiers as verifiers  # noqa: PLC0
 from tests.support.execution.chain import signer
 from tests.support.execution.protocol_2 import admitted, approving, asked, correcting
 from tests.support.execution.ruling import adopted, definition
+from tests.support.ledger.refusals import refused
 from tests.support.mirror.evidence import facts
 from tests.support.mirror.trips import CLAUSE, Trips, admin, at, disputes
 from tests.support.proofs.files import FORMATS
@@ -26,6 +27,7 @@ from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StatedEpisode
+from twinledger.proofs.verify import verify
 from twinledger.proofs.wording.catalogue import SOURCES
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.rules.binding import followed_key
@@ -468,6 +470,50 @@ def test_a_sale_in_the_block_of_the_first_hand_over_counts_if_it_comes_first(
     case = trips.evidence(box, at("09:00"), at("11:00"), by="polar/admin")
     assert f"It began with {giver}" in answer(case)
     assert "SENDER'S WORD" not in answer(case)
+
+
+def sale_of(box, buyer, clock):
+    sale = op.transfer_twin(box, buyer)
+    sale.transfer_twin.observed_at_us = at(clock)
+    return sale
+
+
+ALL_ADMINS = [admin(it) for it in ("utility", "polar", "swift", "maker")]
+
+
+@pytest.mark.parametrize("last", ["maker", "utility"])
+def test_a_sale_that_is_hidden_behind_another_of_its_block_leaves_the_owner_unproven(
+    trips, answer, last
+):
+    trips.log(box := trips.box(f"masked-{last}"), ("09:40", "10:30"))
+    handing = op.hand_over(box, last, "swift", at=Timestamp(at("10:50")))
+    steps = sale_of(box, "polar", "08:00"), sale_of(box, last, "10:40"), handing
+    trips.append(*(trips.sign(it, by=ALL_ADMINS) for it in steps))
+    case = trips.evidence(box, at("09:00"), at("11:00"), by=f"{last}/admin")
+    assert answer(case).endswith("polar (the owner) had it the whole time.")
+    claim = Bundle.decode(case.proof.raw).claim
+    *earlier, block = claim.blocks
+    for kept in (block.receipts[1:], block.receipts[2:])[: 1 + (last == "utility")]:
+        file = altered(trips, case, blocks=(*earlier, replace(block, receipts=kept)))
+        assert "SENDER'S WORD" in verify(file.raw, file.chain_id).summary[0]
+
+
+def test_a_sale_in_the_block_of_the_creation_blames_no_buyer_for_earlier_readings(trips, answer):
+    def made(box, *steps):
+        rule = definition(f"edition 2 when {CLAUSE} then raise excursion", box, f'twin "{box}"')
+        trips.run(op.create_twin(box), *steps, by=ALL_ADMINS)
+        trips.run(*adopted(rule, "polar"), by=[admin("polar")])
+        values = ("09:05", 5.0), ("09:40", 12.0), ("10:20", 12.0), ("10:30", 5.0)
+        timed = [(Timestamp(at(clock)), it) for clock, it in values]
+        trips.run(op.record(box, {"temperature": timed}), by=[admin("polar")])
+        return trips.evidence(box, at("09:00"), at("11:00"), by="polar/admin")
+
+    with refused(Code.BAD_REQUEST):
+        made("sold-new", sale_of("sold-new", "polar", "10:40"))
+    assert "SENDER'S WORD" in answer(made("sold-early", sale_of("sold-early", "polar", "08:00")))
+    handing = op.hand_over("handed-new", "utility", "swift", at=Timestamp(at("10:00")))
+    text = answer(made("handed-new", handing, sale_of("handed-new", "polar", "11:30")))
+    assert "It began with utility (the owner): 20 minutes." in text
 
 
 def test_a_first_report_that_is_dated_before_a_sale_begins_the_buyers_leg(trips, answer):

@@ -69,7 +69,12 @@ def test_a_sale_in_the_transaction_of_the_first_hand_over_moves_a_thing_only_if_
     for sale in sales.values():
         sale.transfer_twin.observed_at_us = at(10)
     box.run(sales["box"], handing("box", "maker", "utility", observed_at_us=at(40)), by=BOTH)
-    box.run(handing("crate", "utility", "maker", observed_at_us=at(40)), sales["crate"], by=BOTH)
+    box.run(
+        handing("crate", "utility", "maker", observed_at_us=at(40)),
+        sales["crate"],
+        op.transfer_twin("crate", "utility"),
+        by=BOTH,
+    )
     box.writer.close()
     downgrade(database_url, 14)
     box.writer = Writer(box.database, box.chain.genesis.chain_id)

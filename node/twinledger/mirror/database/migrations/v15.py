@@ -10,9 +10,10 @@ from twinledger.mirror.database.views import replace_view
 _SPAN: Final = "TIME(from_us) AS from_time, TIME(to_us) AS to_time, from_us, to_us"
 _BEFORE_ENTRY: Final = """EXISTS (SELECT 1 FROM changes n
                 WHERE n.twin_id = o.twin_id AND n.key = 'owner' AND n.version {} o.version
-                AND ((n.height, coalesce(n.transaction_index, 0)) < (e.height, e.transaction_index)
-                    OR n.height = e.height AND n.text = e.giver
-                    AND coalesce(n.transaction_index, 0) = e.transaction_index))"""
+                AND (n.height, coalesce(n.transaction_index, 0)) <= (e.height, e.transaction_index)
+                AND NOT EXISTS (SELECT 1 FROM updates u
+                    WHERE u.twin_id = n.twin_id AND u.height = n.height AND u.version < n.version
+                    AND u.kind IN ('TWIN_HANDED_OVER', 'CUSTODY_REPORTED')))"""
 _LEGS: Final = f"""twin_id, member, {_SPAN}, kind, entry, giver, note, reservation, photo,
         photo_version, container, report, exact, authors, height FROM (
         SELECT o.twin_id, owner AS member, from_us,

@@ -201,6 +201,8 @@ function episodesOf(
   if (!judge) return stated(claim, readings, asRecorded);
   // The other gaps put readings in doubt, but leave none out that count.
   const holes = readings.gaps.filter(({ kind }) => kind !== "refused" && kind !== "disputed");
+  // Public readings can lie within a gap. An overhang has the next period's own readings.
+  const whole = [...readings.withheld, ...holes.filter(({ kind }) => kind !== "private")];
   const samples = asRecorded ? readings.asRecorded : readings.current;
   // The series' record says whether it has any reading before the period.
   const leaf = last.leaves.find((it) => it.key === SERIES + claim.series);
@@ -208,7 +210,7 @@ function episodesOf(
   return scan(
     judge,
     samples,
-    holes.map((it) => it.fromUs),
+    [...holes.map((it) => it.fromUs), ...whole.map((it) => it.toUs)].sort(natural),
   ).map((it) => ({
     ...it,
     isCutBefore: it.previousUs === null && !(span && span.earliestUs >= claim.fromUs),

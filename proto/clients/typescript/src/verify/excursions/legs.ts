@@ -27,8 +27,10 @@ export function checkLegs(claim: Claim, records: Records) {
   let all: Leg[] = [];
   if (!oldest || oldest.sinceUs > claim.fromUs) {
     const [own, untilVersion] = owners(claim, records, oldest);
-    const isProven = unshown(records, untilVersion) < SALE_AND_BACK;
+    const isProven = isShown(records, untilVersion);
     all = own.map((it) => ({ ...it, isProven }));
+    const endUs = oldest?.sinceUs ?? claim.toUs;
+    all = sinceCreation(records, all, untilVersion).filter((it) => it.fromUs < endUs);
   }
   for (const { receiver, sinceUs, kind, giver } of entries) {
     const previous = all.at(-1);
@@ -58,19 +60,48 @@ function checkEntries(claim: Claim, state: State): CustodyEntry[] {
   return entries;
 }
 
-/** Returns how many updates after the first state, and before a version, have no receipt. */
-function unshown({ states: [{ twin }], events }: Records, untilVersion: bigint): bigint {
+/** Returns how many updates after a state, and before a version, have no receipt. */
+function unshown({ events }: Records, { twin }: State, untilVersion: bigint): bigint {
   const versions = new Set(events.map((it) => it.event.version));
   const shown = [...versions].filter((it) => twin.version < it && it < untilVersion);
   return untilVersion - twin.version - 1n - BigInt(shown.length);
 }
 
-/** Returns the events before an entry's own; without its receipt, those of earlier blocks. */
-function before({ events }: Records, { kind, origin }: CustodyEntry): Records["events"] {
-  const own = events.findIndex(
+/** Returns whether no sale can be hidden. Another in its block would mask a single one. */
+function isShown(records: Records, untilVersion: bigint): boolean {
+  const isMasking = records.events.some(({ event, header }) => {
+    const isSale = event.kind === "TWIN_TRANSFERRED" && event.version <= untilVersion;
+    const state = isSale && stateAt(records, header.height - 1n);
+    return state && unshown(records, state, event.version) > 0n;
+  });
+  return !isMasking && unshown(records, records.states[0], untilVersion) < SALE_AND_BACK;
+}
+
+/** Marks the owners before the first state as unproven, if its block can have a sale. */
+function sinceCreation(records: Records, legs: Leg[], untilVersion: bigint): Leg[] {
+  const [{ header, twin }] = records.states;
+  const end = least(twin.version + 1n, untilVersion);
+  const others = records.events.filter((it) => it.event.kind !== "TWIN_TRANSFERRED");
+  const shown = new Set(others.map((it) => it.event.version).filter((it) => 1n < it && it < end));
+  const earlier = legs.filter((it) => it.fromUs < header.timeUs);
+  const last = earlier.at(-1);
+  if (!last || BigInt(shown.size + 2) >= end) return legs;
+  const rest = [{ ...last, fromUs: header.timeUs }, ...legs.slice(earlier.length)];
+  return [...earlier.map((it) => ({ ...it, isProven: false })), ...rest];
+}
+
+/** Returns the position of an entry's event; -1 if the file lacks its receipt. */
+function ownEvent({ events }: Records, { kind, origin }: CustodyEntry): number {
+  return events.findIndex(
     (it) => it.event.kind === EVENT_KINDS[kind] && equal(it.transactionId, origin.transactionId),
   );
-  return own < 0 ? events.filter((it) => it.header.height < origin.height) : events.slice(0, own);
+}
+
+/** Returns the events before an entry's own; without its receipt, those of earlier blocks. */
+function before(records: Records, entry: CustodyEntry): Records["events"] {
+  const own = ownEvent(records, entry);
+  if (own >= 0) return records.events.slice(0, own);
+  return records.events.filter((it) => it.header.height < entry.origin.height);
 }
 
 /**
@@ -91,7 +122,7 @@ function owners(claim: Claim, records: Records, entry: CustodyEntry | undefined)
     (it) => it.event.kind === "TWIN_TRANSFERRED" && height < it.header.height,
   );
   let leg: Leg = {
-    custodian: first.twin.owner,
+    custodian: entry && end <= height ? entry.giver : first.twin.owner,
     fromUs: claim.fromUs,
     kind: "owner",
     giver: "",
@@ -120,9 +151,12 @@ function owners(claim: Claim, records: Records, entry: CustodyEntry | undefined)
     need(state.header.height >= end || state.twin.owner === leg.custodian, "it lacks a sale");
   }
   need(!entry || entry.giver === leg.custodian, "it lacks a sale");
+  const own = entry && records.events[ownEvent(records, entry)];
+  if (own) return [legs, own.event.version];
+  const state = records.states.find((it) => it.header.height >= end) ?? records.last;
   const versions = [
-    ...records.states.flatMap((it) => (it.header.height >= end - 1n ? it.twin.version + 1n : [])),
-    ...records.events.flatMap((it) => (it.header.height >= end ? it.event.version : [])),
+    state.twin.version + 1n,
+    ...records.events.flatMap((it) => (it.header.height > end ? it.event.version : [])),
   ];
   return [legs, versions.reduce(least)];
 }
