@@ -70,10 +70,10 @@ def _require_seen(samples: Samples, file: SampleFile) -> None:
             time = Timestamp(min(times_us)).isoformat()
             detail = f"it may have a sample of {time} that you cannot read now"
             kinds = {it.kind for it in samples.gaps if it.from_us <= min(times_us) < it.to_us}
-            is_private = "private" in kinds
-            raise LedgerError(
-                Code.SERIES_IS_PRIVATE if is_private else Code.CONTENT_UNAVAILABLE, detail
-            )
+            if "private" in kinds:
+                raise LedgerError(Code.SERIES_IS_PRIVATE, detail)
+            advice = "Repeat it once your node has all samples. With --force, one may count twice."
+            raise LedgerError(Code.CONTENT_UNAVAILABLE, detail, next_step=advice)
 
 
 def compared(

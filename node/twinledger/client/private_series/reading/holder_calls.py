@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final, TypeVar
 
 from twinledger.client.connection.failures import NO_ANSWER
@@ -57,8 +57,12 @@ class HolderCalls:
         self,
         readers: Iterable[str],
         call: Callable[[RemoteNode, float], Awaitable[tuple[Answer, int]]],
+        wanted: Sequence[SeriesBinding] = (),
     ) -> Answer:
-        """Returns the answer that lacks least. `call` also returns how much its answer lacks."""
+        """Returns the answer that lacks least. `call` also returns how much its answer lacks.
+
+        `wanted` are the periods that it asks for, which tell why another member refuses.
+        """
         patience = Patience(self.session, self.seconds)
         seconds, began_at = min(patience.seconds, _NODE_SECONDS), time.monotonic()
         while True:
@@ -68,7 +72,12 @@ class HolderCalls:
                 try:
                     answers.append(await call(node, seconds))
                 except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
-                    failures.append(failure := self._holders.failure(node, error))
+                    failure = self._holders.failure(node, error)
+                    if failure.code is Code.SERIES_IS_PRIVATE and any(
+                        self.lacks(node, it) for it in wanted
+                    ):
+                        failure = LedgerError(Code.CONTENT_UNAVAILABLE, f"{node.address} lacks it")
+                    failures.append(failure)
                     if failure.code in _FINAL and self.is_own(node):
                         raise failure from None
                     self._failed.add(node)

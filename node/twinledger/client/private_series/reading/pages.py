@@ -107,14 +107,15 @@ class SeriesPages:
     async def _read(
         self, check: _Check[Page], from_us: int, to_us: int, detail: str
     ) -> AsyncIterator[Page]:
-        bindings = (it for each in self._several or [self.record] for it in each.bindings)
+        bindings = [it for each in self._several or [self.record] for it in each.bindings]
         readers = {reader for each in bindings for reader in each.readers}
         hours = (to_us - from_us) // HOUR_US
         while from_us < to_us:
             scope = Scope(from_us, min(from_us + hours * HOUR_US, to_us), detail)
+            wanted = [it for it in bindings if it.from_us < scope.to_us and from_us < it.reach_us]
             try:
                 page, end_us = await self.calls.best(
-                    readers, partial(self._page, check, scope, ([], []))
+                    readers, partial(self._page, check, scope, ([], [])), wanted
                 )
             except LedgerError as error:
                 if error.code in TOO_LARGE and (hours := (scope.to_us - from_us) // HOUR_US // 2):
