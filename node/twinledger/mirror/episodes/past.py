@@ -195,8 +195,8 @@ class Past:
         last = [it for it in last if it != (inputs.created_us, inputs.created_height)]
         if last and not condition.has_clock:
             time_us, heard_height = max(last)
-            if heard_height < self.track.since_height:
-                time_us = max(time_us, block_time_us(self.view, self.track.since_height))
+            if heard_height < self.track.first_height:
+                time_us = max(time_us, block_time_us(self.view, self.track.first_height))
             end_us = min(end_us, time_us + max(condition.duration_us, condition.rule.dead_time_us))
         return end_us + 1
 
