@@ -50,7 +50,7 @@ PAGES = {
     "/twins/pack-8": "That holds for all twins of this kind that {other} owns",
     "/transactions/{executing}": "Approval 2 was executed.linked: pack-8",
     "/blocks/{deferring}": "Approval 3 was tried, and changed nothing",
-    "/members": "under protocol 2",
+    "/members": "under protocol 3",
     "/proposals": MARKUP,
     "/proposals/1": "The limit of signers of a transaction changes from",
 }

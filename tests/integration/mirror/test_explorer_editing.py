@@ -92,11 +92,11 @@ def hour(number):
 
 @pytest.fixture(scope="module")
 def company(tmp_path_factory) -> Iterator[SigningMirror]:
-    """A mirror that signs for ana, with the admin's client as `ledger`."""
+    """A mirror that signs for ana under protocol 2, with the admin's client as `ledger`."""
     folder = tmp_path_factory.mktemp("editing")
 
     def start():
-        layout = stack.enter_context(running_devnet(folder / "D", 2)).layout
+        layout = stack.enter_context(running_devnet(folder / "D", 2, protocol=2)).layout
         mirror = stack.enter_context(SigningMirror(layout, folder / "mirror", "utility"))
         mirror.person("ana", Role.DELEGATE)
         mirror.person("audrey", Role.AUDITOR)
@@ -587,8 +587,10 @@ def test_a_building_model_is_imported_and_an_older_export_needs_a_decision(ana, 
             expect(ana.page.get_by_role("alert")).to_contain_text("was exported at 2026-05-01")
             ana.field("On a conflict").select_option("write")
             ana.press("Show the plan")
+            expect(main).to_contain_text("Have an admin import this file too.")
         ana.page.get_by_role("button", name="Record").click()
         expect(ana.page.get_by_role("link", name="Show the design porch")).to_be_visible()
+    ana.twins__update(guid(tmp_path.name, "c"), set={"ifc/removed": True})
     ana.open(f"/twins/{guid(tmp_path.name, 'c')}")
     expect(main).to_contain_text("removed from its design")
     ana.open(f"/twins/{guid(tmp_path.name, 'a')}")

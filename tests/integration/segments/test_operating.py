@@ -245,7 +245,7 @@ def test_a_replacement_and_a_newcomer_get_their_samples_although_all_blocks_are_
     answer("consortium", "join", "init", port, "--member", "port", "--node", "port-1", *addresses)
     shutil.copy(port / "port.admin.key", site.keys)
     answer("consortium", "propose", "admit", port / "join.json", *site.as_admin("plant"))
-    answer("consortium", "vote", 2, "--approve", *site.as_admin("maker"))
+    answer("consortium", "vote", 1, "--approve", *site.as_admin("maker"))
     site.refresh_profile("admitted.toml")
     answer("node", "setup", port, genesis, "--peers", site.profile)
     site.start("port", port)
