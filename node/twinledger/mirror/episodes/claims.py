@@ -11,6 +11,7 @@ The last two look at the episodes as they were at that correction's block, which
 So neither a correction nor the end of a term takes a claim away; only a late reading can.
 """
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
@@ -23,14 +24,27 @@ from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
 
 
-def is_claimed(table: AlarmTable, track: Track, it: Episode) -> bool | None:
-    """Returns whether a term of a track's version claims an episode; None in doubt."""
+def corrected_periods(table: AlarmTable, track: Track) -> list[tuple[int, int]]:
+    """Returns the times on which corrections since the first term bear; in doubt, all."""
+    past = Past(table, track)
+    every = past.corrections(0, END_US) if track.is_corrected else []
+    own = [(it.from_us, it.to_us) for it in every if it.height >= track.first_height]
+    return own if past.lists_all else [(0, END_US)]
+
+
+def is_claimed(
+    table: AlarmTable, track: Track, it: Episode, corrected: Callable[[], list[tuple[int, int]]]
+) -> bool | None:
+    """Returns whether a term of a track's version claims an episode; None in doubt.
+
+    `corrected` gives the `corrected_periods`, which many episodes share.
+    """
     past = Past(table, track)
     span = (0, END_US) if past.condition.in_total else it.span
     with past.reading():
         if _has_claim(past, it):
             return True
-        if corrections.last_height(table.view, track, 0, span[1]) < track.first_height:
+        if not any(from_us <= span[1] and span[0] <= to_us for from_us, to_us in corrected()):
             return False
         if (claim := track.cached((is_claimed, span), partial(_search, past, span))) is not None:
             return claim

@@ -5,7 +5,7 @@ correction. A firing joins the episode of its time, or what a correction has lef
 """
 
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 
 from twinledger.mirror.episodes import claims, corrections, lookups, removals
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
@@ -47,6 +47,7 @@ class Matching:
         self.key = track.twin_id, name, track.rule, track.rule_version, kind
         self.layer = Layer(table.store, track)
         self._past, self._search = Past(table, track), removals.Search()
+        self._corrected = cache(partial(claims.corrected_periods, table, track))
         self.matches: list[Match]
         self.lone: list[Firing]
         self._anchors: list[Episode]
@@ -87,7 +88,7 @@ class Matching:
 
     def is_alarm(self, it: Episode) -> bool:
         """Returns whether an episode is an alarm, also without a firing."""
-        claim = claims.is_claimed(self.table, self.track, it)
+        claim = claims.is_claimed(self.table, self.track, it, self._corrected)
         # A listed alarm stays in doubt, and if it is older than the terms that the mirror knows.
         return claim or self._was_listed(it, END_US if claim is None else self.track.first_height)
 

@@ -1,10 +1,12 @@
 """Which episodes are alarms of a rule that is replaced, disabled or accepted again."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from tests.support.mirror.alarm_stories import Story, listed, minute_of, play
 from twinledger.client import operations as op
-from twinledger.mirror.episodes import past, scans
+from twinledger.mirror.episodes import claims, past, scans
 
 pytestmark = pytest.mark.slow
 
@@ -57,6 +59,22 @@ def test_what_corrections_leave_of_an_alarm_stays_one_without_a_reading_of_the_t
 def test_both_parts_of_an_alarm_that_is_split_after_a_pause_are_alarms(public):
     steps = send(50, {0: 9.0, 5: None, 25: 9.0, 30: None, 45: 4.0}), (51, "disable", 1)
     assert outcome(public, *steps, (52, "accept", 1), send(53, {20: 4.0}))[0] == [(0, 20), (25, 45)]
+
+
+def test_accepting_a_version_again_keeps_an_alarm_that_corrections_made_in_its_pause(public):
+    steps = send(33, {22: 4.0, 29: 4.0}), (34, "disable", 1), change(39, 29, 4.0, 14.0)
+    steps += change(42, 29, 14.0, 4.0), send(63, {31: 10.0, 44: 4.0}), (94, "accept", 1)
+    spans, dismissed = outcome(public, *steps, condition="telemetry.heat > 8")
+    assert (len(spans), dismissed) == (2, 0)
+
+
+def test_earlier_episodes_that_no_correction_touches_are_not_searched(box, monkeypatch):
+    box.send([(it, 12.0 if it % 4 < 2 else 4.0) for it in range(40)])
+    box.adopt("when telemetry.heat > 8 for 1m then raise warm")
+    box.change(1, 12.0, 11.0)
+    monkeypatch.setattr(claims, "_search", search := Mock(wraps=claims._search))
+    assert box.alarms() == []
+    assert len({it.args[1] for it in search.call_args_list}) == 1
 
 
 def test_a_resumed_rule_that_is_scanned_in_small_steps_loses_no_alarm(public, monkeypatch):
