@@ -48,6 +48,7 @@ from twinledger.client.internal.writing import (
     Seen,
     alarm_sentences,
     buyers_by_admin,
+    digest_of,
     limit_sentences,
 )
 from twinledger.inputs.findings import Finding
@@ -189,7 +190,8 @@ def _approving(approval: Approval, inspection: Inspection) -> str:
 
 
 def _seen_of(_context: click.Context, _option: click.Parameter, text: str | None) -> Seen | None:
-    seen = None if text is None else Seen.parse(text)
+    """A height alone, as the SDK takes it, accepts none of a mirror's alarms."""
+    seen = None if text is None else Seen.parse(text) or Seen.parse(f"{text}-{digest_of(())}")
     if text is not None and seen is None:
         raise click.BadParameter("copy it from `approval show`.")
     return seen

@@ -114,7 +114,7 @@ class SeriesPages:
             scope = Scope(from_us, min(from_us + hours * HOUR_US, to_us), detail)
             wanted = [it for it in bindings if it.from_us < scope.to_us and from_us < it.reach_us]
             try:
-                page, end_us = await self.calls.best(
+                page, end_us, gaps = await self.calls.best(
                     readers, partial(self._page, check, scope, ([], [])), wanted
                 )
             except LedgerError as error:
@@ -126,7 +126,7 @@ class SeriesPages:
                 self.gaps.append(Gap(kind, from_us, scope.to_us))
                 from_us, self.refusal = scope.to_us, None if self._has_page else error
             else:
-                self.gaps += [each for each in page.gaps if each.kind is not GapKind.PUBLIC]
+                self.gaps += [each for each in gaps if each.kind is not GapKind.PUBLIC]
                 from_us, self.refusal, self._has_page = end_us, None, True
                 yield page
             hours, self.reached_us = min(2 * hours, to_us), from_us
@@ -138,7 +138,7 @@ class SeriesPages:
         answered: tuple[list[SeriesClaim], list[Page]],
         node: RemoteNode,
         seconds: float,
-    ) -> tuple[tuple[Page, int], int]:
+    ) -> tuple[tuple[Page, int, Sequence[Gap]], int]:
         """Returns a node's page, completed from the earlier holders', and how much it lacks."""
         earlier, own = answered
         if earlier:
@@ -155,10 +155,10 @@ class SeriesPages:
         doubted = [it for it in gaps if it.kind is GapKind.MISSING or not is_own]
         lacking_us = sum(each.to_us - each.from_us for each in doubted)
         bindings = (it for each in self._several or [self.record] for it in each.bindings)
-        if lacked := [it for it in bindings if self.calls.lacks(node, it)]:
-            page = replace(page, gaps=_as_missing(page.gaps, lacked))
+        lacked = [it for it in bindings if self.calls.lacks(node, it)]
+        named = _as_missing(page.gaps, lacked) if lacked else page.gaps
         # Of pages with equal gaps, the later one has the segments of both.
-        return (page, claim.to_us), lacking_us and max(lacking_us - len(earlier), 1)
+        return (page, claim.to_us, named), lacking_us and max(lacking_us - len(earlier), 1)
 
     async def _claim(
         self, scope: Scope, node: RemoteNode, seconds: float
