@@ -193,7 +193,7 @@ def _seen_of(_context: click.Context, _option: click.Parameter, text: str | None
     """A height alone, as the SDK takes it, accepts none of a mirror's alarms."""
     seen = None if text is None else Seen.parse(text) or Seen.parse(f"{text}-{digest_of(())}")
     if text is not None and seen is None:
-        raise click.BadParameter("copy it from `approval show`.")
+        raise click.BadParameter("copy it from the command that was printed with the approval.")
     return seen
 
 
