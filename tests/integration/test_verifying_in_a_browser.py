@@ -322,7 +322,8 @@ def test_the_first_screen_names_who_had_the_box_in_60_words_above_a_chart(tab, t
     with closing(Trips(tmp_path / "mirror.sqlite")) as trips:
         received_with(trips, "GEN-9", "bent")
         received_with(trips, "GEN-8", "bent " * 40 + "frame")
-        cases = {box: trips.file(each) for box, each in disputes(trips).items()}
+        every = {box: trips.evidence(box) for box in ("GEN-9", "GEN-8")} | disputes(trips)
+        cases = {box: trips.file(each) for box, each in every.items()}
     verifier = HtmlVerifier(tab)
     for box, (words, legs) in WHO_HAD_IT.items():
         assert verifier.check(cases[box]) == "PROVEN"
