@@ -49,7 +49,7 @@ class Inspection:
 
     @property
     def seen(self) -> Seen:
-        """What accepts these alarms and no other."""
+        """The value of `--seen` for exactly these alarms."""
         return Seen(max((each.alarm_height for each in self.conditions), default=0), self.digest)
 
     def is_covered_by(self, seen: Seen | None) -> bool:

@@ -1,4 +1,4 @@
-"""What a receiver was shown of the open alarms, as a text that it gives back when it accepts."""
+"""The `seen` token, which identifies the open alarms that a receiver reviewed before accepting."""
 
 import hashlib
 import re
