@@ -10,7 +10,7 @@ from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.mirror.episodes import lookups
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmTable, Kind
-from twinledger.mirror.episodes.pieces import Episode
+from twinledger.mirror.episodes.pieces import END_US, Episode
 from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup, nearest
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
@@ -61,12 +61,13 @@ def _confirmation(
     table: AlarmTable, track: Track, alarm: Alarm, it: Episode, reached_us: int
 ) -> tuple[int, int]:
     """Returns the block from which an episode was known to last until a time, and the moment."""
-    view, series = table.view, track.inputs.series
+    view, series = track.in_term(table.view), track.inputs.series
     moment_us, has_one_path = min(reached_us, table.now_us), len(track.inputs.condition.paths) == 1
     is_whole = has_one_path and it.confirmed and alarm.kind != Kind.TOTAL
     if not series or (is_whole and it.height == it.first_height):
         return it.height if is_whole else it.first_height, moment_us
-    if table.is_private and not table.has_closings(alarm.twin_id, alarm.name):
+    may_wait = it.end_us == track.inputs.end_us and not it.confirmed
+    if table.is_private and not (may_wait or table.has_closings(alarm.twin_id, alarm.name)):
         return it.height if is_whole else view.height, moment_us  # the lake is slow to ask
     with suppress_codes(*OLD_SAMPLES):  # a lake that is down must hold up no alarm
         return _by_readings(view, track, it, reached_us) or (it.height, moment_us)
@@ -86,6 +87,8 @@ def _by_readings(view: View, track: Track, it: Episode, reached_us: int) -> tupl
         max(begun, height) for _, height in readings(reached_us, it.to_us + 1, _CONFIRMING_MAX)
     ]
     confirmed_us = block_time_us(view, min(later, default=view.height))
+    if not later and it.end_us == track.inputs.end_us:  # a rule's end confirms no value
+        confirmed_us = END_US
     for last_us, height in sorted(readings(it.start_us, reached_us, -_CONFIRMING_MAX))[-1:]:
         heard_us = max(last_us, block_time_us(view, max(height, begun)))
         if (due_us := heard_us + reached_us - last_us + _DELIVERY_US) < confirmed_us:

@@ -124,11 +124,13 @@ def worsened(table: AlarmTable, track: Track, alarm: Alarm) -> Alarm:
     return alarm._replace(peak_height=max(alarm.peak_height, track.cached((span, height), look)))
 
 
-def corrected_unseen(table: AlarmTable, alarm: Alarm) -> Alarm:
-    """Lets a replaced version's alarm return for any correction that its closer had not seen."""
-    if not (height := _seen_height(table, alarm)):
+def corrected_unseen(table: AlarmTable, alarm: Alarm, replaced_height: int = 0) -> Alarm:
+    """Lets a replaced version's alarm return for any correction between listing and closing it."""
+    height = _seen_height(table, alarm)
+    closed_height = height and max(it[1] for it in table.closings(alarm))
+    if closed_height <= max(height, replaced_height):
         return alarm
-    view = table.view
+    view = replace(table.view, height=closed_height)
     inputs = inputs_of(view, condition_of(view, alarm.rule, alarm.rule_version), alarm.twin_id)
     if not table.is_private:
         inputs.sources = [replace(it, bound=None) for it in inputs.sources]

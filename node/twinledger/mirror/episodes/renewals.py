@@ -152,13 +152,14 @@ def _new(matching: Matching, *cause: object) -> Alarm:
 
 
 def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
-    anchor, firings = match.anchor, match.firings
+    track, anchor, firings = matching.track, match.anchor, match.firings
     known = [it for it in match.rows if it.state != AlarmState.PENDING]
-    # A part of an episode could look newer than the closing that covers the whole.
-    is_part = matching.track.is_stale(anchor.start_us - 1, anchor.to_us + 1)
-    is_part = is_part and matching.table.has_closings(*matching.key[:2])
-    is_ready = not (is_part or matching.track.awaits_layer(anchor.start_us, anchor.to_us))
-    is_ready &= not matching.track.is_stale(anchor.start_us, anchor.start_us + 1)
+    # A part of an episode could look newer than a closing, or an earlier term's alarm of the whole.
+    is_part = track.is_stale(anchor.start_us - 1, anchor.to_us + 1) and (
+        bool(track.earlier_terms) or matching.table.has_closings(*matching.key[:2])
+    )
+    is_ready = not (is_part or track.awaits_layer(anchor.start_us, anchor.to_us))
+    is_ready &= not track.is_stale(anchor.start_us, anchor.start_us + 1)
     is_ready &= free_us < anchor.to_us
     if not (known or firings or (is_ready and matching.is_alarm(anchor))):
         return None
@@ -172,7 +173,11 @@ def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
     if firings and any(it.state == AlarmState.OPEN for it in known[1:]):
         # A closed part hides no other.
         alarm = alarm._replace(peak_height=max(alarm.peak_height, anchor.height))
-    return alarm if is_part else worsened(matching.table, matching.track, alarm)
+    if is_part:
+        return alarm
+    if track.next_term_height and not track.is_resumed:
+        alarm = corrected_unseen(matching.table, alarm, track.next_term_height)
+    return worsened(matching.table, track, alarm)
 
 
 def _dated(matching: Matching, match: Match, alarm: Alarm, free_us: int) -> Alarm:

@@ -190,6 +190,39 @@ def test_mirrors_agree_and_keep_their_alarms_across_new_versions_and_pauses(mirr
         assert others == [live] * 3, story
 
 
+@pytest.mark.parametrize("box", [False, *only_full([True])], indirect=True)
+def test_the_end_of_a_rule_hastens_no_alarm_that_rests_on_a_held_value(box):
+    """The readings leave 15 minutes of the duration, which pass from minute 45 on."""
+    steps = [(45, "send", "heat", [(0, 4.0), (5, 12.0), (20, 14.0)]), (46, "disable", 1)]
+    stories = {
+        "corrected": Story(f"{HOT} for 30m", [*steps, (59, "change", "heat", 20, 14.0, 4.0)]),
+        "early": Story(f"{HOT} for 30m", [*steps, (59, "close")]),
+        "late": Story(f"{HOT} for 30m", [*steps, (61, "close")]),
+    }
+    play(box, stories, partial(keep_up, box, stories, set()))
+    live = listed(box, stories)
+    box.rebuild()
+    assert listed(box, stories) == live
+    states = {name: [it.state for it in own] for name, own in live.items()}
+    assert states == {"corrected": [], "early": ["open"], "late": ["closed"]}
+
+
+def test_a_rule_that_is_accepted_again_opens_no_second_alarm_of_an_episode(public):
+    """Its first scan is of the last hour, which begins just where the first term ended."""
+    steps = [(33, "send", "heat", [(22, 4.0), (29, 4.0)]), (34, "disable", 1)]
+    steps += (39, "change", "heat", 29, 4.0, 14.0), (63, "send", "heat", [(44, 4.0), (46, 7.0)])
+    steps += (90, "change", "heat", 44, 4.0, 7.0), (94, "accept", 1)
+    play(public, {"s": Story(HOT, steps)}, public.settle)
+    assert public.stored("SELECT state FROM episode_alarms") == [("open",)]
+
+
+@pytest.mark.parametrize("seeds", [(2, 73, 168), *only_full([(16, 24, 49, 82, 90, 164)])], ids=str)
+@pytest.mark.parametrize("box", [False, *only_full([True])], indirect=True)
+def test_mirrors_agree_on_closings_across_new_versions_and_pauses(mirrors, seeds):
+    for story, (live, *others) in mirrors(MIXED, has_terms=True, closes=True, seeds=seeds):
+        assert others == [live] * 3, story
+
+
 @pytest.mark.full
 def test_mirrors_agree_on_silences_across_new_versions_and_pauses(mirrors):
     """Most have a silence that time alone began, before the rule was replaced or paused."""

@@ -93,6 +93,22 @@ def test_a_closing_covers_no_worsening_correction_after_the_listing(box, new, ve
     assert len(box.alarms()) == count
 
 
+@pytest.mark.parametrize("is_after_closing", [False, True])
+def test_only_a_correction_before_its_closing_keeps_a_replaced_alarm_open(public, is_after_closing):
+    public.adopt()
+    public.send([(0, 12.0), (12, 12.0), (20, 4.0)])
+    public.adopt("when telemetry.heat > 80 then raise warm", 2)
+    (alarm,), seen_us = public.alarms(), public.chain.now_us
+    public.append(time_us=seen_us + MINUTE_US)
+    closing = op.close_alarm("box", "warm", alarm.version, seen_at=seen_us)
+    steps = [lambda: public.change(12, 12.0, 30.0), lambda: public.run(closing)]
+    for step in reversed(steps) if is_after_closing else steps:
+        step()
+    assert len(public.alarms()) == (not is_after_closing)
+    public.rebuild()
+    assert len(public.alarms()) == (not is_after_closing)
+
+
 def test_a_correction_that_worsens_the_alarm_of_a_replaced_version_opens_a_new_one(box):
     box.adopt()
     box.send([(0, 12.0), (12, 12.0), (20, 4.0)])
