@@ -117,6 +117,17 @@ def test_the_time_between_two_legs_is_said_to_be_withheld(mirrors, verifiers):
     assert f"WITHHELD: the readings of 60 minutes with {owner.member}." in text
 
 
+@pytest.mark.parametrize("model", ["Lift", "Crane"])
+def test_no_public_reading_holds_through_a_leg_that_began_ended(mirrors, verifiers, model):
+    """The owner's own leg is mostly light, which the carrier may not read."""
+    owner, carrier = mirrors
+    early, twin_id = [(0.5, 12.0), (20.5, 12.0)], f"late-{model.lower()}"
+    rented(mirrors, twin_id, early, minutes=(85, 200), model=model, is_bound_late=True)
+    period = {"from": "2026-03-02T09:00Z", "to": "2026-03-02T12:00Z"}
+    text = verdict(verifiers, owner, carrier, twin_id, **period)
+    assert "32 minutes in all" in text
+
+
 def test_a_stated_spell_that_goes_on_from_another_leg_counts_however_short(mirrors, verifiers):
     owner, carrier = mirrors
     rented(mirrors, "crane", minutes=(92, 200), model="Crane")

@@ -163,9 +163,9 @@ def _load(view: View, request: readings.Request) -> tuple[list[Reading], int]:
     request = request._replace(inputs=replace(request.inputs, sources=sources))
     ((public, last_us),) = readings.load(view, [request], READINGS_MAX)
     loaded += (it for it in public if any(a <= it[0] < b for a, b, _ in lost.get(it[1], ())))
-    # No such reading holds beyond that time.
+    # No such reading holds beyond that time, even if another comes in the very next moment.
     ends = ((column, b, why) for column, own in lost.items() for _, b, why in own)
-    loaded[:0] = ((b, column, Unreadable(State.UNKNOWN, why), 0) for column, b, why in ends)
+    loaded += ((b - 1, column, Unreadable(State.UNKNOWN, why), 0) for column, b, why in ends)
     end_us = min(end_us, last_us)
     return sorted((it for it in loaded if it[0] < end_us), key=itemgetter(0)), end_us
 
@@ -273,7 +273,7 @@ def _may_count(inputs: Inputs, it: Episode, times_us: list[int]) -> bool:
     previous_us = times_us[at - 1] if (at := bisect_left(times_us, it.start_us)) else -1
     lost = (each for source in inputs.sources for each in source.lost)
     return any(
-        it.end_us in (start, end) or previous_us < end <= it.start_us for start, end, _ in lost
+        it.end_us in (start, end - 1) or previous_us < end <= it.start_us for start, end, _ in lost
     )
 
 

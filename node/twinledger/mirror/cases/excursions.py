@@ -121,7 +121,7 @@ class _Building:
     def _lost_us(self) -> set[int]:
         """The times at which no reading ends an episode: the next are others', or it is retired."""
         inputs = self._dispute.inputs
-        lost_us = {us for it in inputs.sources for each in it.lost for us in each[:2]}
+        lost_us = {us for it in inputs.sources for a, b, _ in it.lost for us in (a, b - 1)}
         return lost_us | {inputs.end_us} if inputs.condition.has_samples else lost_us
 
     def _times_us(self) -> list[int]:
