@@ -145,6 +145,8 @@ class Twin:
     legs: list[tuple[int, str]]
     model: int = 1
     series: dict[str, Series] = field(default_factory=dict)
+    is_restricted: bool = False
+    """Whether a series was erased or unshared. Then a new one does not get its model's readers."""
 
     @property
     def custodian(self):

@@ -119,7 +119,9 @@ class Steps:
             return None
         (twin, name, series), options = case, {}
         if not series.current and twin.owner in self._defaults:
-            twin.name_readers(series, self._defaults[twin.owner], self.now_us)
+            named = self._defaults[twin.owner]
+            options = {"readers": _subjects({twin.owner, *named})} if twin.is_restricted else {}
+            twin.name_readers(series, named, self.now_us)
         elif not series.current:
             named = set() if series.periods and self.chance.random() < 0.5 else self._readers(twin)
             options = {"readers": _subjects(named)} if named else {}
@@ -286,6 +288,7 @@ class Steps:
         self.doing = f"{owner} unshares {twin.id} {name} from {reader}"
         self.client(owner).content.unshare(twin.id, name, _subjects([reader]))
         twin.series[name].unshare(owner, reader)
+        twin.is_restricted = True
         return self.doing
 
     def erase(self):
@@ -301,6 +304,7 @@ class Steps:
         self.doing = f"{owner} erases {twin.id} {name}"
         receipt = self.client(owner).content.erase(twin.id, name)
         twin.series[name].erase(owner, receipt.block_time_us)
+        twin.is_restricted = True
         return self.doing
 
     # Companies.
