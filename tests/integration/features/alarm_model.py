@@ -35,7 +35,7 @@ def spells(series: Series, member: str, limit: int) -> list[Spell]:
                 is_certain &= all(each.terms for each in samples if each.time_us != it.end_us)
             else:
                 is_certain = it.end_us is not None or not series.periods
-            if not is_private or any(each.terms for each in samples):
+            if not is_private or it.end_us is None or any(each.terms for each in samples):
                 result.append(Spell(it, is_private, samples, is_certain))
     return result
 
@@ -129,9 +129,8 @@ class Term:
             return it.episode.end_us is not None or not series.periods
 
         def is_left(it):
-            return any(
-                each.is_for(member) for each in it.samples if each.terms or not it.is_private
-            )
+            private = [each for each in it.samples if each.terms]
+            return not private or any(each.is_for(member) for each in private)
 
         new = [it for it in self.due if it not in self.possible]
         self.possible = [it for it in (*self.possible, *new) if is_left(it)]

@@ -109,6 +109,13 @@ def test_a_custodian_gets_all_of_its_leg_and_no_doubt_that_can_be_ruled_out(mirr
     assert "MISSING" not in text
 
 
+def test_a_custodian_gets_evidence_while_its_leg_and_the_excursion_go_on(mirrors, verifiers):
+    owner, carrier = mirrors
+    rented(mirrors, "kept", minutes=(260,))
+    record(owner, "kept", [(300, 12.0), (315, 12.0)])
+    assert "from 14:00 UTC on 2 March 2026" in verdict(verifiers, owner, carrier, "kept")
+
+
 def test_the_time_between_two_legs_is_said_to_be_withheld(mirrors, verifiers):
     owner, carrier = mirrors
     rented(mirrors, "twice", minutes=(30, 60, 120, 200))

@@ -36,6 +36,7 @@ from twinledger.proofs.wording.phrases import moment, name, plural, some
 from twinledger.twins.access_rules import EVENTS
 from twinledger.twins.rules.records import split_version_name, version_name
 from twinledger.twins.series.range_totals import check_range
+from twinledger.twins.series.totals import CALENDAR_END_US
 
 SHORTER: Final = "Name a shorter period with a beginning and an end."
 
@@ -253,7 +254,7 @@ def _around_excursions(
 def _own_legs(inputs: Inputs, from_us: int, to_us: int) -> Iterator[tuple[int, int]]:
     """Yields the periods of a reader who lacks others: it sees no alarm that reaches into those.
 
-    The last day of each comes again, because a scan ends after the readings of one file.
+    The last day of each that has ended comes again, since a scan ends after one file's readings.
     """
     for bound in (it.bound for it in inputs.sources if it.bound and it.bound.hidden):
         own = sorted(
@@ -262,7 +263,8 @@ def _own_legs(inputs: Inputs, from_us: int, to_us: int) -> Iterator[tuple[int, i
         for start_us, end_us in own[-_LEGS_MAX:]:
             # Beyond its end, so that an episode ends with the leg.
             last_us = min(end_us + 1, to_us)
-            starts_us = (max(it, from_us) for it in (start_us, max(start_us, end_us - DAY_US)))
+            day_us = max(start_us, end_us - DAY_US) if end_us < CALENDAR_END_US else start_us
+            starts_us = (max(it, from_us) for it in (start_us, day_us))
             yield from ((it, last_us) for it in starts_us if it < last_us)
 
 
