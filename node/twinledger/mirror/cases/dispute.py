@@ -261,10 +261,12 @@ def _own_legs(inputs: Inputs, from_us: int, to_us: int) -> Iterator[tuple[int, i
             (bound.bindings[it].from_us, bound.bindings[it].to_us) for it in bound.readable
         )
         for start_us, end_us in own[-_LEGS_MAX:]:
+            if end_us >= CALENDAR_END_US:
+                yield from [(max(start_us, from_us), to_us)] * (start_us < to_us)
+                continue
             # Beyond its end, so that an episode ends with the leg.
             last_us = min(end_us + 1, to_us)
-            day_us = max(start_us, end_us - DAY_US) if end_us < CALENDAR_END_US else start_us
-            starts_us = (max(it, from_us) for it in (start_us, day_us))
+            starts_us = (max(it, from_us) for it in (start_us, max(start_us, end_us - DAY_US)))
             yield from ((it, last_us) for it in starts_us if it < last_us)
 
 
