@@ -77,12 +77,8 @@ class PrivateHours:
         self, changes: Sequence[SampleChange], receipts: Iterable[TransactionReceipt]
     ) -> None:
         """Raises HOUR_CHANGED if a change of these transactions has not met its sample."""
-        ids, lost = {it.transaction_id for it in receipts}, Counter(it.time_us for it in changes)
         try:
-            for period in _periods(lost):
-                async for page in self._pages.read(*period, "totals"):
-                    own = (it for it in page.corrections if it.origin.transaction_id in ids)
-                    lost -= Counter(change.time_us for it in own for change in it.changes)
+            lost = await self._lost(changes, {it.transaction_id for it in receipts})
         except LedgerError as error:
             text = (
                 f"The correction of {self._name} is recorded, but its effect could not be read"
@@ -96,6 +92,18 @@ class PrivateHours:
                 f" {lost.total():,} of {len(changes):,} changes had no effect"
             )
             raise LedgerError(Code.HOUR_CHANGED, detail)
+
+    async def _lost(self, changes: Sequence[SampleChange], ids: set[bytes]) -> Counter[int]:
+        """Counts, by time, the changes that some transactions have not made. Raises in doubt."""
+        lost, earlier = Counter(it.time_us for it in changes), len(self._pages.gaps)
+        for period in _periods(lost):
+            async for page in self._pages.read(*period, "totals"):
+                own = (it for it in page.corrections if it.origin.transaction_id in ids)
+                lost -= Counter(change.time_us for it in own for change in it.changes)
+        gaps = (it for it in self._pages.gaps[earlier:] if it.kind is GapKind.MISSING)
+        if any(gap.from_us <= it < gap.to_us for gap in gaps for it in lost):
+            raise LedgerError(Code.CONTENT_UNAVAILABLE, self._name)
+        return lost
 
 
 def _periods(times_us: Iterable[int]) -> list[tuple[int, int]]:

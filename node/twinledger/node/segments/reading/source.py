@@ -36,11 +36,13 @@ class ReadableFiles:
 
     Attributes:
         lacking: The collections and days of which something was needed, and is not here.
+        sealed_later: Those whose seal is newer than the state that was asked for.
     """
 
     held: HeldSegments
     visibility: Visibility[ChainReader]
     lacking: set[tuple[str, int]] = field(default_factory=set)
+    sealed_later: set[tuple[str, int]] = field(default_factory=set)
     _originals: set[tuple[str, int, int]] = field(default_factory=set)
 
     def gives(self, twin_id: TwinId, series: str, binding: SeriesBinding) -> bool:
@@ -84,7 +86,9 @@ class ReadableFiles:
         """Returns the seal that this node answers from, if a record of some height has it."""
         used = None
         with suppress_codes(*_NOT_HERE):
-            used = self.held.seal(self.visibility.state, collection, day) if record.seals else None
+            used = self.held.seal(self.visibility.state, collection, day)
+        if used and all(it.number < used.number for it in record.seals):
+            self.sealed_later.add((collection, day))
         return next((it for it in record.seals if used and it.number == used.number), None)
 
     def open(self, collection: str, day: int, of: SegmentEntry | Seal) -> SegmentFile | None:
