@@ -47,7 +47,12 @@ class Period:
     """The member whose leg it is, unless that was unshared."""
     to_us: int = FOREVER
     is_erased: bool = False
-    is_sold: bool = False
+    sold_model: int = 0
+    """The version of the twin's model at the sale that ended its owner's time, if any."""
+
+    @property
+    def is_sold(self):
+        return bool(self.sold_model)
 
     @property
     def readers(self):
@@ -175,8 +180,8 @@ class Twin:
     def sell(self, buyer, time_us):
         for series in self.series.values():
             series.end(time_us)
-            for period in series.periods:
-                period.is_sold = True
+            for period in (*series.periods, *(it.terms for it in series.samples if it.terms)):
+                period.sold_model = period.sold_model or self.model
         if self.custodian == self.owner:
             self.legs.append((time_us, buyer))
         self.owner = buyer

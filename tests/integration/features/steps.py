@@ -36,6 +36,11 @@ def _subjects(readers):
     return [it if it == CUSTODIAN else f"member:{it}" for it in sorted(readers)]
 
 
+def _fits(name, period):
+    """A seller's period keeps the model of the sale."""
+    return not (period and period.is_sold) or name in SERIES[period.sold_model]
+
+
 class Steps:
     """`twins` and `rules` are the model's.
 
@@ -136,7 +141,7 @@ class Steps:
             (twin, name, it)
             for twin, name, series in self._series(writable=True)
             for it in series.periods
-            if self._is_member(it.owner) and not it.is_erased
+            if self._is_member(it.owner) and not it.is_erased and _fits(name, it)
         ]
         if not (case := self._pick(cases)):
             return None
@@ -185,6 +190,7 @@ class Steps:
             if self._is_member(author := it.terms.owner if it.terms else twin.owner)
             and it.value is not None
             and it.is_for(author)
+            and _fits(name, it.terms)
             and (it.terms or not self.is_pruned or author in MIRRORED)
             for _ in range(3 if it.value > 8 else 1)
         ]
