@@ -176,8 +176,11 @@ class Comparison:
     # Alarms.
 
     def _listed_alarms(self, member, twin):
-        alarms, listed = self._alarms[twin, member], []
+        alarms, listed, series = self._alarms[twin, member], [], twin.series[RULED]
+        corrected_us = {it.time_us for it in series.samples if it.values[1:] and not it.terms}
         for it in self._rest(member, f"/alarms?twin={twin.id}&limit=200")["items"]:
+            if series.periods and it["kind"] == "event" and it["time_us"] in corrected_us:
+                continue  # the ledger has fired, with a rule that has no public part
             spell = it["episode"] or (it["correction"] or {}).get("before")
             if it["name"] != "warm" or not spell:
                 raise NotYet(it)
