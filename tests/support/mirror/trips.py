@@ -1,5 +1,6 @@
 """A box that travels from its owner `utility` with `polar` and `swift`, and its evidence."""
 
+from dataclasses import replace
 from pathlib import Path
 
 from tests.support.execution.chain import START_US, UTILITY, signer
@@ -13,6 +14,7 @@ from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.mirror.cases.request import Case
+from twinledger.proofs.bundle import Bundle
 from twinledger.twins.series.corrections import SampleChange
 
 CLAUSE = "telemetry.temperature > 8 for 30m"
@@ -125,3 +127,10 @@ def disputes(trips: Trips) -> dict[str, Case]:
     trips.hand_over("taken-over", "swift", at("10:00"), signers=("utility", "swift"))
     trips.log("taken-over", ("09:40", "10:30"))
     return {box: trips.evidence(box) for box in [*trips.samples] if box not in earlier}
+
+
+def altered(trips, case, **fields):
+    """Returns the file of a case with other fields in its claim."""
+    bundle = Bundle.decode(case.proof.raw)
+    raw = replace(bundle, claim=replace(bundle.claim, **fields)).encode()
+    return replace(trips.file(case), raw=raw)
