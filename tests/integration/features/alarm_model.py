@@ -71,6 +71,7 @@ class Term:
     corrected: list[Spell] = field(default_factory=list)
     """All that were due or possible around corrections."""
     is_over: bool = False
+    last_step: int = -1
     replaced: set[bool] = field(default_factory=set)
     """The parts, by `is_private`, in which a later version of the rule has taken its place."""
 
@@ -78,7 +79,7 @@ class Term:
         """Takes in one step."""
         changed = [it for it in series.of(member) if it.corrected_step == step]
         if not self.is_over:
-            before = self.due, self.possible
+            before, self.last_step = (self.due, self.possible), step
             self._judge(series, member, step, now_us)
             if changed:
                 self.kept += before[0]
@@ -89,6 +90,12 @@ class Term:
             ]
         elif changed or any(it.step == step for it in series.of(member)):
             self._loosen(is_corrected=bool(changed))
+            self.possible += [
+                it._replace(is_certain=False)
+                for it in spells(series, member, self.rule.limit)
+                if it.is_private not in self.replaced
+                and any(each.step <= self.last_step for each in it.samples)
+            ]
         self._lose(series, member)
 
     def _loosen(self, *, is_corrected):

@@ -150,6 +150,8 @@ class Twin:
     legs: list[tuple[int, str]]
     model: int = 1
     series: dict[str, Series] = field(default_factory=dict)
+    first_giver: int | None = None
+    """The leg that the first hand-over ended. As a reader, its custodian has all earlier ones."""
     is_restricted: bool = False
     """Whether a series was erased or unshared. Then a new one does not get its model's readers."""
 
@@ -168,13 +170,16 @@ class Twin:
         series.end(time_us)
         parts = [(None, series.end_us, FOREVER)]
         if CUSTODIAN in named:
-            parts = [*self.shares(series.end_us, FOREVER)]
+            (_, first), *later = self.legs[-1 if self.first_giver is None else self.first_giver :]
+            parts = [*replace(self, legs=[(0, first), *later]).shares(series.end_us, FOREVER)]
         for carrier, from_us, to_us in parts:
             series.periods.append(Period(from_us, self.owner, {*named}, carrier, to_us))
 
     def hand_over(self, receiver, time_us, block_us):
         for series in self.series.values():
             series.hand_over(self.custodian, receiver, time_us, block_us)
+        if self.first_giver is None:
+            self.first_giver = len(self.legs) - 1
         self.legs.append((time_us, receiver))
 
     def sell(self, buyer, time_us):
