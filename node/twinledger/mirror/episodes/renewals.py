@@ -182,10 +182,15 @@ def _alarm(matching: Matching, match: Match, free_us: int) -> Alarm | None:
 
 def _dated(matching: Matching, match: Match, alarm: Alarm, free_us: int) -> Alarm:
     """Returns an alarm without a firing with its block and its time."""
-    anchor, founded = match.anchor, (it for it in match.rows if it.is_founded)
-    last = max(founded, key=attrgetter("height", "known_us"), default=None)
-    # One from before a pause keeps its date, since a new one would lie in the present term.
-    if last and (last.height < matching.track.since_height or not _was_a_part(last, alarm, anchor)):
+    anchor, since = match.anchor, matching.track.since_height
+    # One from before a pause keeps its date, also while it is pending, as in a new mirror.
+    dated = (
+        it
+        for it in match.rows
+        if it.is_founded or (it.state == AlarmState.PENDING and it.height < since)
+    )
+    last = max(dated, key=attrgetter("height", "known_us"), default=None)
+    if last and (last.height < since or not _was_a_part(last, alarm, anchor)):
         names = ("version", "height", "block_time_us", "known_us")
         alarm = alarm._replace(**{it: getattr(last, it) for it in names})
     else:

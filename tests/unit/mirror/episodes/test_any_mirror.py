@@ -198,13 +198,14 @@ def test_the_end_of_a_rule_hastens_no_alarm_that_rests_on_a_held_value(box):
         "corrected": Story(f"{HOT} for 30m", [*steps, (59, "change", "heat", 20, 14.0, 4.0)]),
         "early": Story(f"{HOT} for 30m", [*steps, (59, "close")]),
         "late": Story(f"{HOT} for 30m", [*steps, (61, "close")]),
+        "resumed": Story(f"{HOT} for 30m", [*steps, (50, "accept", 1), (70, "close")]),
     }
     play(box, stories, partial(keep_up, box, stories, set()))
     live = listed(box, stories)
     box.rebuild()
     assert listed(box, stories) == live
     states = {name: [it.state for it in own] for name, own in live.items()}
-    assert states == {"corrected": [], "early": ["open"], "late": ["closed"]}
+    assert states == {"corrected": [], "early": ["open"], "late": ["closed"], "resumed": ["closed"]}
 
 
 def test_a_rule_that_is_accepted_again_opens_no_second_alarm_of_an_episode(public):
