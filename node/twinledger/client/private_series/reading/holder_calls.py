@@ -18,6 +18,7 @@ UNREADABLE: Final = (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED)
 TOO_LARGE: Final = (Code.PROOF_TOO_LARGE, Code.ANSWER_TOO_LARGE)
 _FINAL: Final = (*UNREADABLE, *TOO_LARGE, Code.ACCESS_DENIED, Code.TWIN_NOT_FOUND)
 """Refusals for which the own member's node is believed."""
+_OWN: Final = "Ask your own member's node. If it is down, try again when it is up."
 _NODE_SECONDS: Final = 15.0
 """A node may wait for a certificate and for a file before it begins to read."""
 
@@ -76,7 +77,9 @@ class HolderCalls:
                     if failure.code is Code.SERIES_IS_PRIVATE and any(
                         self.lacks(node, it) for it in wanted
                     ):
-                        failure = LedgerError(Code.CONTENT_UNAVAILABLE, f"{node.address} lacks it")
+                        failure = LedgerError(
+                            Code.CONTENT_UNAVAILABLE, f"{node.address} lacks it", next_step=_OWN
+                        )
                     failures.append(failure)
                     if failure.code in _FINAL and self.is_own(node):
                         raise failure from None
