@@ -135,6 +135,14 @@ def test_no_public_reading_holds_through_a_leg_that_began_ended(mirrors, verifie
     assert "32 minutes in all" in text
 
 
+def test_a_public_reading_from_before_the_period_states_no_excursion(mirrors, verifiers):
+    owner, carrier = mirrors
+    rented(mirrors, "prior", [(20.5, 12.0)], minutes=(100, 247), model="Crane", is_bound_late=True)
+    period = {"from": "2026-03-02T10:00Z", "to": "2026-03-02T14:00Z"}
+    text = verdict(verifiers, owner, carrier, "prior", **period)
+    assert "was in alarm from 12:50 UTC on 2 March 2026" in text
+
+
 def test_a_stated_spell_that_goes_on_from_another_leg_counts_however_short(mirrors, verifiers):
     owner, carrier = mirrors
     rented(mirrors, "crane", minutes=(92, 200), model="Crane")

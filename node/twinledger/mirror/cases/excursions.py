@@ -388,6 +388,8 @@ class _Building:
             if owner := self._view.scalar(query.order_by(owners.version.desc()).limit(1)):
                 keys = [rule_key(rule), acceptance_key(rule, owner), followed_key(self._id)]
                 self._wanted[height].present.extend(keys)
+        for era in (it for source in self._dispute.inputs.sources for it in source.eras[1:][-1:]):
+            self._add_state(era.height - 1)  # it shows that the model has changed
 
     def computed(self) -> Proof | None:
         """Returns the file from which a verifier computes what the mirror finds, if any."""
@@ -427,8 +429,12 @@ class _Building:
     def stated(self) -> Proof:
         """Returns the file with the mirror's figures as the sender's word."""
         (from_us, to_us), stated = self._period, []
+        has_samples = self._dispute.inputs.condition.has_samples
         for as_recorded, layer in zip((False, True), self._layers, strict=True):
+            first_us = next((us for us in layer.times_us if us >= from_us), to_us)
             for it in layer.episodes:
+                if has_samples and it.to_us <= first_us and it.to_us in self._lost_us:
+                    continue  # an earlier reading would only hold through withheld time
                 start_us, is_open = max(it.start_us, from_us), it.to_us >= to_us
                 is_open = is_open or it.to_us in self._lost_us
                 until_us = max(min(it.moment_us, to_us), start_us) if is_open else it.counted_us
@@ -436,9 +442,6 @@ class _Building:
         if not stated:
             detail = f"a verifier cannot evaluate {self._dispute.rule}, so it cannot prove no alarm"
             raise LedgerError(Code.BAD_REQUEST, detail, next_step="Ask for evidence of the period.")
-        for era in (it for source in self._dispute.inputs.sources for it in source.eras[1:][-1:]):
-            # This state shows that the model has changed.
-            self._draft.insist(self._draft.twin(era.height - 1, self._id))
         self._scope.choices.append(
             f"A verifier cannot evaluate {self._dispute.rule} for this period, so it will mark the"
             " figures as your word."

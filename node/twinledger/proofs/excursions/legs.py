@@ -60,6 +60,7 @@ def check_legs(claim: ExcursionClaim, records: Records) -> tuple[list[Leg], list
     if not entries or entries[0].since_us > claim.from_us:
         owners, until_version = _owners(claim, records, entries[0] if entries else None)
         is_proven = _is_shown(records, until_version)
+        is_proven &= not (entries and _is_unordered(records, entries[0], until_version))
         legs = [it._replace(is_proven=is_proven) for it in owners]
         end_us = entries[0].since_us if entries else claim.to_us
         legs = [it for it in _since_creation(records, legs, until_version) if it.from_us < end_us]
@@ -102,6 +103,15 @@ def _is_shown(records: Records, until_version: int) -> bool:
         _unshown(records, state, it.event.version) > 0
         for it in sales
         if it.event.version <= until_version and (state := records.at(it.header.height - 1))
+    )
+
+
+def _is_unordered(records: Records, entry: CustodyEntry, until_version: int) -> bool:
+    """Returns whether a sale of an entry's block may precede it, since its receipt is lacking."""
+    return _own_event(records, entry) is None and any(
+        it.event.kind is EventKind.TWIN_TRANSFERRED and it.event.version < until_version
+        for it in records.events
+        if it.header.height == entry.origin.height
     )
 
 

@@ -8,6 +8,7 @@ from itertools import pairwise
 from twinledger.ledger.json_form import to_json
 from twinledger.proofs.excursions.episodes import GAP_US, Episode, leg_at, shares_of, worst
 from twinledger.proofs.excursions.insertions import insertions
+from twinledger.proofs.excursions.legs import Leg
 from twinledger.proofs.excursions.result import Excursion, by_custodian
 from twinledger.proofs.wording.functions import Shape
 from twinledger.proofs.wording.shapes import of_series
@@ -49,12 +50,13 @@ def shape_of(it: Excursion, later_blocks: int) -> Shape:
     }
 
 
-def _unseen_with(it: Excursion) -> str:
-    """Returns who had it at the last good reading, if a gap lies between that and the excursion."""
+def _unseen_with(it: Excursion) -> Leg | None:
+    """Returns another custodian's leg with the last good reading, if a gap follows that."""
     for first in it.leading.excursions[:1]:
         if first.previous_us is not None and first.start_us - first.previous_us > GAP_US:
-            return it.legs[leg_at(it.legs, first.previous_us)].custodian
-    return ""
+            leg = it.legs[leg_at(it.legs, first.previous_us)]
+            return None if leg.custodian == it.leading.shares[0].leg.custodian else leg
+    return None
 
 
 def _doubt(it: Excursion) -> Shape | None:

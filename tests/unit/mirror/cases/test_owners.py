@@ -10,6 +10,7 @@ from tests.support.execution.ruling import adopted, definition
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.evidence import facts
 from tests.support.mirror.trips import CLAUSE, Trips, admin, altered, at
+from tests.support.twins import build
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code
@@ -20,6 +21,8 @@ from twinledger.proofs.verify import verify
 from twinledger.twins.rules.binding import followed_key
 
 pytestmark = pytest.mark.slow
+
+OVEN = "dtmi:utility:Oven"
 
 
 def test_a_rule_that_follows_a_sale_applies_only_from_that_sale(tmp_path, answer, monkeypatch):
@@ -118,16 +121,19 @@ def test_a_sale_that_is_hidden_behind_another_of_its_block_leaves_the_owner_unpr
     assert answer(case).endswith("polar (the owner) had it the whole time.")
     claim = Bundle.decode(case.proof.raw).claim
     *earlier, block = claim.blocks
-    for kept in (block.receipts[1:], block.receipts[2:])[: 1 + (last == "utility")]:
+    cuts = block.receipts[1:], block.receipts[2:], block.receipts[:2]
+    for kept in cuts if last == "utility" else cuts[:1]:
         file = altered(trips, case, blocks=(*earlier, replace(block, receipts=kept)))
         assert "SENDER'S WORD" in verify(file.raw, file.chain_id).summary[0]
 
 
 def test_a_sale_in_the_block_of_the_creation_blames_no_buyer_for_earlier_readings(trips, answer):
-    def made(box, *steps):
+    def made(box, *steps, later=()):
         rule = definition(f"edition 2 when {CLAUSE} then raise excursion", box, f'twin "{box}"')
         trips.run(op.create_twin(box), *steps, by=ALL_ADMINS)
         trips.run(*adopted(rule, "polar"), by=[admin("polar")])
+        for it in later:
+            trips.run(it, by=ALL_ADMINS)
         values = ("09:05", 5.0), ("09:40", 12.0), ("10:20", 12.0), ("10:30", 5.0)
         timed = [(Timestamp(at(clock)), it) for clock, it in values]
         trips.run(op.record(box, {"temperature": timed}), by=[admin("polar")])
@@ -139,6 +145,31 @@ def test_a_sale_in_the_block_of_the_creation_blames_no_buyer_for_earlier_reading
     handing = op.hand_over("handed-new", "utility", "swift", at=Timestamp(at("10:00")))
     text = answer(made("handed-new", handing, sale_of("handed-new", "polar", "11:30")))
     assert "It began with utility (the owner): 20 minutes." in text
+    handing = op.hand_over("unseen", "polar", "swift", at=Timestamp(at("09:35")))
+    case = made("unseen", sale_of("unseen", "polar", "09:30"), later=[handing])
+    assert "Owner UNCONFIRMED. The last good reading was with polar." in answer(case)
+    assert "by the sender's word" in str(case.proof.proven.summary)
+
+
+def test_a_sale_after_a_change_of_the_unit_has_evidence(tmp_path, answer):
+    with closing(Trips(tmp_path / "mirror.sqlite")) as trips:
+        for version, unit in enumerate(("degreeFahrenheit", "degreeCelsius"), 1):
+            model = build.model(f"{OVEN};{version}", build.telemetry("temperature", "double"))
+            model.contents[0].telemetry.unit = unit
+            trips.run(op.register_model(model))
+        trips.run(op.create_twin("oven", model=f"{OVEN};1"))
+        trips.run(op.Operation(migrate_twin={"twin_id": "oven", "model": f"{OVEN};2"}))
+        trips.run(op.transfer_twin("oven", "polar"), by=ALL_ADMINS)
+        rule = definition(f"edition 2 when {CLAUSE} then raise excursion", "oven", 'twin "oven"')
+        trips.run(*adopted(rule, "polar"), by=[admin("polar")])
+        from_us = trips.now_us - trips.now_us % HOUR_US + 2 * HOUR_US
+        trips.wait_until(from_us + HOUR_US)
+        samples = [
+            (Timestamp(from_us + n * HOUR_US // 6), 12.0 if n % 5 else 5.0) for n in range(6)
+        ]
+        trips.run(op.record("oven", {"temperature": samples}), by=[admin("polar")])
+        case = trips.evidence("oven", from_us, from_us + HOUR_US, by="polar/admin")
+    assert answer(case, trips).endswith("polar (the owner) had it the whole time.")
 
 
 def test_a_first_report_that_is_dated_before_a_sale_begins_the_buyers_leg(trips, answer):

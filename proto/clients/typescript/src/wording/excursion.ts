@@ -46,11 +46,13 @@ export function excursionShape(it: CheckedExcursion): object {
   };
 }
 
-/** Returns who had it at the last good reading, if a gap lies between that and the excursion. */
-function unseenWith(it: CheckedExcursion): string | undefined {
-  const [first] = leading(it).excursions;
+/** Returns another custodian's leg with the last good reading, if a gap follows that. */
+function unseenWith(it: CheckedExcursion) {
+  const { excursions, shares } = leading(it);
+  const [first] = excursions;
   if (!first || first.previousUs === null || first.startUs - first.previousUs <= GAP_US) return;
-  return it.legs[legAt(it.legs, first.previousUs)]?.custodian;
+  const leg = it.legs[legAt(it.legs, first.previousUs)];
+  return leg?.custodian === shares[0]?.leg.custodian ? undefined : leg;
 }
 
 /** Returns the first possible insertion, and prefers one whose author is proven. */

@@ -27,7 +27,8 @@ export function checkLegs(claim: Claim, records: Records) {
   let all: Leg[] = [];
   if (!oldest || oldest.sinceUs > claim.fromUs) {
     const [own, untilVersion] = owners(claim, records, oldest);
-    const isProven = isShown(records, untilVersion);
+    const isProven =
+      isShown(records, untilVersion) && !(oldest && isUnordered(records, oldest, untilVersion));
     all = own.map((it) => ({ ...it, isProven }));
     const endUs = oldest?.sinceUs ?? claim.toUs;
     all = sinceCreation(records, all, untilVersion).filter((it) => it.fromUs < endUs);
@@ -75,6 +76,15 @@ function isShown(records: Records, untilVersion: bigint): boolean {
     return state && unshown(records, state, event.version) > 0n;
   });
   return !isMasking && unshown(records, records.states[0], untilVersion) < SALE_AND_BACK;
+}
+
+/** Returns whether a sale of an entry's block may precede it, since its receipt is lacking. */
+function isUnordered(records: Records, entry: CustodyEntry, untilVersion: bigint): boolean {
+  const own = records.events.filter((it) => it.header.height === entry.origin.height);
+  return (
+    ownEvent(records, entry) < 0 &&
+    own.some(({ event }) => event.kind === "TWIN_TRANSFERRED" && event.version < untilVersion)
+  );
 }
 
 /** Marks the owners before the first state as unproven, if its block can have a sale. */
