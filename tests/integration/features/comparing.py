@@ -3,6 +3,7 @@
 import json
 import math
 import os
+import re
 import time
 from collections import Counter
 from urllib.parse import urlencode
@@ -21,6 +22,8 @@ from twinledger.testing import TestLedger
 
 PATIENCE_S = float(os.environ.get("TWINLEDGER_WALK_PATIENCE_S", WITHIN_S))
 _REFUSALS = ("SERIES_IS_PRIVATE", "SERIES_ERASED")
+_MEAN = re.compile(rb'"mean": ?[0-9.]+')
+"""That of some values can equal another. That of a single one comes with its minimum."""
 _PASSING = ("MIRROR_NOT_READY", "CONNECTION_LOST")
 
 
@@ -117,7 +120,7 @@ class Comparison:
         return {value for it in samples for value in it.values} - {None}
 
     def _require_no_secret(self, member, raw):
-        assert not values_in(raw) & self._secrets(member)
+        assert not values_in(_MEAN.sub(b"", raw)) & self._secrets(member)
 
     def _rest(self, member, path):
         status, raw = self.companies.rest(member, path)

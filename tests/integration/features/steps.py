@@ -80,7 +80,7 @@ class Steps:
         return f"{day}/{rest_us // HOUR_US:02}:{rest_us % HOUR_US // MINUTE_US:02}"
 
     def rule_of(self, twin):
-        return self.rules.get((twin.owner, twin.model))
+        return self.rules.get((twin.owner, twin.model)) if self._is_member(twin.owner) else None
 
     def _pick(self, cases):
         """Chooses a case, if any. Each begins with its twin, and any series' name."""
