@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.cli import commands
 from twinledger.client import Code, LedgerError, LedgerWarning, Permission
 from twinledger.client import operations as op
 from twinledger.testing import TestLedger
@@ -27,6 +28,19 @@ def code_of(call, *args, **options):
 def periods(ledger, twin_id):
     series = ledger.twins.get(twin_id).private_series
     return {it.name: [(b.present_readers, b.keep_days) for b in it.bindings] for it in series}
+
+
+def test_a_reader_that_has_left_stops_nobody_from_sharing_a_series():
+    with TestLedger(["utility", "maintenance", "plant"], protocol=3) as site:
+        ledger, voters = site.client(), ("utility", "maintenance")
+        ledger.twins.create("a")
+        ledger.content.share("a", "flow", ["member:plant"], make_private=True)
+        first, second = (("--profile", site.profile_file(it)) for it in voters)
+        commands.answer("consortium", "propose", "remove", "plant", *first)
+        commands.answer("consortium", "vote", 1, "--approve", *second)
+        ledger.content.share("a", "flow", [THEM])
+        assert periods(ledger, "a")["flow"][-1] == ((THEM, US), 0)
+        assert code_of(ledger.content.share, "a", "flow", ["member:plant"]) is Code.READER_LEFT
 
 
 def test_an_operator_shares_from_now_on_and_unshares_and_erases_beside_content(site):

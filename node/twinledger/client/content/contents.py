@@ -575,6 +575,9 @@ async def sharing(
     days = None if keep is None else keep_days(keep)
     selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
     fhir_guards.check_retention(selection.twin, name, days)
+    if selection.series.periods:
+        state = await contents._reads.consortium(seconds, allow_uncertified=True)  # noqa: SLF001
+        selection.series.note_members({each.name for each in state.consortium.members})
     return selection.sharing(frozenset(readers), days, makes_private=make_private)
 
 

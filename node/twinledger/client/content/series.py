@@ -12,9 +12,10 @@ from twinledger.client.records.twins import Twin
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import MemberName
 from twinledger.twins.operations.private_series import SERIES_MAX
 from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
-from twinledger.twins.private.collections import is_custodian
+from twinledger.twins.private.collections import is_custodian, named_holders
 from twinledger.twins.private.legs import LEGS_WORK_MAX
 
 TOP: Final = "telemetry/"
@@ -46,6 +47,7 @@ class NamedSeries:
     Attributes:
         owner: The member whose periods it reaches: its own if it has any, and else the twin's.
         periods: Those periods that are not erased, by series.
+        departed: The readers whose members have left. No new period may name them.
     """
 
     def __init__(self, twin: Twin, name: str, member: str, limits: Limits, authors: int) -> None:
@@ -62,12 +64,17 @@ class NamedSeries:
             if not it.erased:
                 is_reached = it.owner == self.owner
                 (self.periods.setdefault(series, []) if is_reached else self._of_others).append(it)
+        self.departed: set[str] = set()
         self.former_owner: str = "" if self.owner == twin.owner else self.owner
 
     @property
     def readers(self) -> set[str]:
         """The present readers of the periods that it reaches."""
         return {one for each in self.periods.values() for it in each for one in _readers(it)}
+
+    def note_members(self, members: set[MemberName]) -> None:
+        """Takes the consortium's present members."""
+        self.departed = {it for it in self.readers if named_holders([it]) - members}
 
     def sharing(self, readers: set[str], keep_days: int | None, *, adds: bool) -> list[Costed]:
         """Returns the bindings with more readers. With `adds`, the name becomes a private series.
@@ -88,7 +95,8 @@ class NamedSeries:
             days = own.keep_days if own else 0
             after = before | readers, days if keep_days is None else keep_days
             if current is None or after != (before, days):
-                alike[*after, adds and is_erased].append(name)
+                named = (before - self.departed) | readers
+                alike[named, after[1], adds and is_erased].append(name)
         bind = partial(operations.bind_series, replaces=True, as_of=self._twin.height)
         return [
             each
