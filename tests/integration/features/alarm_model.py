@@ -169,10 +169,11 @@ class Alarms:
         if bound and bound.rule != rule:
             bound.end()
         if rule and not (bound and bound.rule == rule):
-            for earlier in (it for it in self.terms if it.rule == rule):
-                earlier.due, earlier.kept = [], []  # they follow the readings again
             for earlier in (it for it in self.terms if it.rule.name == rule.name):
-                earlier.replaced.add(bool(series.periods))
+                if earlier.rule == rule:
+                    earlier.due, earlier.kept = [], []  # they follow the readings again
+                else:
+                    earlier.replaced.add(bool(series.periods))
             self.terms.append(Term(rule, step))
         for term in self.terms:
             term.follow(series, self.member, step, now_us)
