@@ -46,7 +46,7 @@ def outcomes_of(name: str, attempt: Attempt, inputs: int) -> Counter[str]:
 
 
 def seconds() -> float:
-    """Returns for how long each case is to run; 0 for a fixed number of inputs."""
+    """Returns the processor time for each case; 0 for a fixed number of inputs."""
     return float(os.environ.get(SECONDS_VARIABLE, "0"))
 
 
@@ -54,5 +54,5 @@ def _numbers(inputs: int) -> Iterator[int]:
     first = int(os.environ.get(FIRST_VARIABLE, "0"))
     if not seconds():
         return iter(range(first, first + inputs))
-    end = time.monotonic() + seconds()
-    return takewhile(lambda _: time.monotonic() < end, count(first))
+    end = time.process_time() + seconds()
+    return takewhile(lambda _: time.process_time() < end, count(first))

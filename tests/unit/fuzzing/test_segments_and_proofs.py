@@ -1,7 +1,7 @@
 """Changed segments, seals and proofs are refused with a code, or say what the original said.
 
-TWINLEDGER_FUZZ_SECONDS=N runs each case for so long, and TWINLEDGER_FUZZ_FIRST=N begins with that
-input. Each input depends only on its case and its number.
+TWINLEDGER_FUZZ_SECONDS=N gives each case so much processor time, and TWINLEDGER_FUZZ_FIRST=N begins
+with that input. Each input depends only on its case and its number.
 """
 
 import pytest
@@ -14,7 +14,7 @@ from tests.unit.fuzzing.attempts import outcomes_of, seconds
 from twinledger.ledger.canonical import INT_MIN, decode, encode
 from twinledger.ledger.errors import Code, suppress_codes
 
-pytestmark = pytest.mark.timeout(endurance(full=300, soak=7_200) + seconds())
+pytestmark = pytest.mark.timeout(endurance(full=300, soak=7_200) + 10 * seconds())
 
 
 @pytest.mark.parametrize("name", segment_files.ATTEMPTS)
