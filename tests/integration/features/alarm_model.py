@@ -24,6 +24,7 @@ def spells(series: Series, member: str, limit: int) -> list[Spell]:
     """The public part stands alone. The private one is judged together with it."""
     result, hidden = [], series.hidden(member)
     every = [it for it in series.of(member) if it.value is not None]
+    corrected_us = [it.time_us for it in series.of(member) if it.values[1:]]
     for is_private in (False, True) if series.periods else (False,):
         own = [it for it in every if is_private or not it.terms]
         for it in episodes([(each.time_us, each.value) for each in own], limit):
@@ -35,7 +36,9 @@ def spells(series: Series, member: str, limit: int) -> list[Spell]:
                 is_certain &= all(each.terms for each in samples if each.time_us != it.end_us)
             else:
                 is_certain = it.end_us is not None or not series.periods
-            if not is_private or it.end_us is None or any(each.terms for each in samples):
+            is_corrected = any(it.meets(us, us) for us in corrected_us)
+            is_shared = it.end_us is None or is_corrected or any(each.terms for each in samples)
+            if is_shared or not is_private:
                 result.append(Spell(it, is_private, samples, is_certain))
     return result
 
