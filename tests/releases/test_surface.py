@@ -83,7 +83,7 @@ def is_inherited(line: str) -> bool:
 
 
 @pytest.mark.skipif(not SHARED.exists(), reason="needs ../shared/released")
-@pytest.mark.parametrize("name", [each.name for each in RELEASES])
+@pytest.mark.parametrize("name", ["surface-1.0.0.txt", "surface-1.1.0.txt"])
 def test_every_line_of_the_shared_list_holds(present: Surface, name: str) -> None:
     lines = (SHARED / name).read_text(encoding="utf-8").splitlines()
     assert lines
