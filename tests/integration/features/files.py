@@ -21,8 +21,11 @@ _DECIMAL = re.compile(rb"\.[0-9]{10,16}")
 
 
 def marked(whole: int, serial: int) -> float:
-    """Returns a value a little above a whole number from 4 to 15. No two serials give the same."""
-    return struct.unpack(">d", struct.pack(">d", whole + (serial + 1) / 4096)[:4] + _MARK)[0]
+    """Returns a value a little above a whole number from 4 to 15.
+
+    No two serials give the same, and no value is the sum of two others.
+    """
+    return struct.unpack(">d", struct.pack(">d", whole + (2 * serial + 1) / 8192)[:4] + _MARK)[0]
 
 
 def values_in(raw: bytes) -> set[float]:
