@@ -181,7 +181,7 @@ class SealedCorrection(NamedTuple):
     def read(cls, note: Any) -> SealedCorrection:
         """Reads a note of a seal's hour, or raises BAD_SEGMENT or MALFORMED."""
         match note:
-            case [*correction, int(segment), bytes(details)]:
+            case [*correction, segment, bytes(details)] if type(segment) is int:
                 return cls(*read_correction(correction), segment, read_details(details)[0])
         raise bad_segment("a correction is malformed")
 

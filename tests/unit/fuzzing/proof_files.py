@@ -25,6 +25,7 @@ from twinledger.consortium.files.genesis import chain_id_of_anchor
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.checking import reads
 from twinledger.proofs.checking.result import Proven
+from twinledger.proofs.series.gaps import GapKind
 from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.verify import verify
 from twinledger.segments import tree
@@ -133,7 +134,8 @@ def _compare_series(series: ProvenSeries, true: ProvenSeries) -> None:
     if period == (true.totals.from_us, true.totals.to_us):
         # A refusal on the maker's word can be dropped, and the verdict then names that word.
         lacking = [it for it in true.gaps if not it.is_makers_word]
-        assert not lacking
+        # Totals include the public samples, which a proof of samples lacks.
+        assert all(it.kind is GapKind.PUBLIC and series.detail != true.detail for it in lacking)
         assert true.gaps or _figures(series) == _figures(true)
     elif true.is_complete and series.detail == true.detail:
         start, end = max(period[0], true.totals.from_us), min(period[1], true.totals.to_us)

@@ -13,6 +13,7 @@ from tests.unit.fuzzing import proof_files, segment_files
 from tests.unit.fuzzing.attempts import outcomes_of, seconds
 from twinledger.ledger.canonical import INT_MIN, decode, encode
 from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.segments.leaves import SealedCorrection
 
 pytestmark = pytest.mark.timeout(endurance(full=300, soak=7_200) + 10 * seconds())
 
@@ -54,3 +55,8 @@ def test_a_signed_twin_with_the_least_version_does_not_crash_the_verifier():
     twin["record"] = encode(decode(twin["record"]) | {"version": INT_MIN})
     with suppress_codes(Code.PROOF_STATE):
         proof_files.signed_anyway(content, file)
+
+
+def test_a_sealed_correction_needs_a_number_for_its_segment():
+    with refused(Code.BAD_SEGMENT):
+        SealedCorrection.read([1, 1.5, [0.5], "a slip", True, b""])
