@@ -260,6 +260,7 @@ def test_the_slider_takes_a_whole_twin_back_in_time_by_keyboard(site, page):
     expect(page.locator(".slider-labels")).to_have_text(re.compile(r"UTC\s*now$"))
     expect(verify(page)).to_contain_text("van-1's mileage as 1000")
     page.keyboard.press("Escape")
+    expect(page.get_by_role("dialog")).to_have_count(0)  # until then it can move the focus
     expect(page.locator(".figure")).to_have_text("1000")
     expect(page.get_by_text("The condition above is that of now")).to_be_visible()
     expect(card(page, "History")).not_to_contain_text("1250")
@@ -580,6 +581,7 @@ def test_the_maps_colours_follow_the_slider_and_a_chosen_value_is_proven(site, p
     page.get_by_role("button", name="Verify").click()
     expect(page.get_by_role("dialog").get_by_role("heading")).to_have_text("Proven")
     page.keyboard.press("Escape")
+    expect(page.get_by_role("dialog")).to_have_count(0)
 
     page.get_by_label("Colour").select_option("none")
     expect(dot).to_have_class("plain")
