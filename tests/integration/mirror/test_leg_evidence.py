@@ -133,6 +133,18 @@ def test_no_public_reading_holds_through_a_leg_that_began_ended(mirrors, verifie
     period = {"from": "2026-03-02T09:00Z", "to": "2026-03-02T12:00Z"}
     text = verdict(verifiers, owner, carrier, twin_id, **period)
     assert "32 minutes in all" in text
+    assert "They may REFUTE 20 minutes" in text
+
+
+def test_minutes_that_withheld_readings_may_refute_are_no_minimum(mirrors, verifiers):
+    owner, carrier = mirrors
+    early = [(130.5, 12.0), (140.5, 12.0), (150.5, 12.0)]
+    rented(mirrors, "within", early, minutes=(100, 120, 180, 200), is_bound_late=True)
+    period = {"from": "2026-03-02T11:00Z", "to": "2026-03-02T12:00Z"}
+    text = verdict(verifiers, owner, carrier, "within", **period)
+    assert "They may REFUTE 20 minutes" in text
+    assert "at least 20 minutes" not in text
+    assert "had no excursion" in verdict(verifiers, owner, owner, "within", **period)
 
 
 def test_a_public_reading_from_before_the_period_states_no_excursion(mirrors, verifiers):

@@ -44,8 +44,6 @@ from twinledger.twins.rules.records import (
 from twinledger.twins.series.totals import CALENDAR_END_US
 
 STATED_MAX: Final = 1_000
-_WORDS_ONLY: Final = (GapKind.REFUSED, GapKind.DISPUTED)
-"""The gaps that put readings in doubt, but leave none out that count."""
 
 
 def check_excursion(claim: ExcursionClaim, head: Checkpoint) -> CheckedClaim:
@@ -199,7 +197,7 @@ def _episodes(
 ) -> list[Episode]:
     if judge is None:
         return _stated(claim, readings, as_recorded=as_recorded)
-    gaps = [it for it in readings.gaps if it.kind not in _WORDS_ONLY]
+    gaps = readings.holes
     # Public readings can lie within a gap. An overhang has the next period's own readings.
     whole = (*readings.withheld, *(it for it in gaps if it.kind is not GapKind.PRIVATE))
     holes_us = sorted([*(it.from_us for it in gaps), *(it.to_us for it in whole)])

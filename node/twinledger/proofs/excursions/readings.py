@@ -84,6 +84,11 @@ class Readings:
         """Whether every gap only says that some time has other readers."""
         return all(each.kind is GapKind.PRIVATE for each in self.gaps)
 
+    @property
+    def holes(self) -> list[Gap]:
+        """The gaps in which readings may be missing. The others only put readings in doubt."""
+        return [it for it in self.gaps if it.kind not in (GapKind.REFUSED, GapKind.DISPUTED)]
+
     def as_recorded(self) -> list[Reading]:
         """Returns the samples before all corrections, in no particular order."""
         alike = defaultdict[bytes, list[Reading]](list)

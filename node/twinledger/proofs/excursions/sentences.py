@@ -10,6 +10,7 @@ from twinledger.proofs.excursions.episodes import GAP_US, Episode, leg_at, share
 from twinledger.proofs.excursions.insertions import insertions
 from twinledger.proofs.excursions.legs import Leg
 from twinledger.proofs.excursions.result import Excursion, by_custodian
+from twinledger.proofs.series.gaps import Gap, GapKind, merged
 from twinledger.proofs.wording.functions import Shape
 from twinledger.proofs.wording.shapes import of_series
 
@@ -43,6 +44,7 @@ def shape_of(it: Excursion, later_blocks: int) -> Shape:
         "is_as_recorded": leading is it.recorded,
         "worst": worst(it.judge, peaks) if it.judge else None,
         "unread_us": _unread_us(it),
+        "uncertain_us": _uncertain_us(it),
         "unseen_with": _unseen_with(it),
         "doubt": _doubt(it),
         "shares": lambda episode: [*shares_of(episode, it.legs)],
@@ -69,6 +71,19 @@ def _doubt(it: Excursion) -> Shape | None:
     start_us = next(each.start_us for layer in layers for each in layer)
     reason = doubt.reason.name.lower().replace("_", " ")
     return doubt._asdict() | {"reason": reason, "start_us": start_us}
+
+
+def _uncertain_us(it: Excursion) -> int:
+    """Returns for how long the excursions lie where a reading that is not shown may end them."""
+    holes = merged(Gap(GapKind.PRIVATE, each.from_us, each.to_us) for each in it.readings.holes)
+    return max(
+        sum(
+            max(min(each.until_us, at.to_us) - max(each.start_us, at.from_us), 0)
+            for each in figures.excursions
+            for at in holes
+        )
+        for figures in (it.leading, it.current)
+    )
 
 
 def _unread_us(it: Excursion) -> int:

@@ -16,9 +16,11 @@ import { insertions } from "../verify/excursions/insertions.js";
 import {
   type CheckedExcursion,
   type Episode,
+  holesOf,
   isOnlyWithheld,
   leading,
 } from "../verify/excursions/result.js";
+import { joined } from "../verify/excursions/withheld.js";
 
 export function excursionShape(it: CheckedExcursion): object {
   const [{ readings, legs }, figures] = [it, leading(it)];
@@ -39,6 +41,7 @@ export function excursionShape(it: CheckedExcursion): object {
     isAsRecorded: figures === it.recorded,
     worst: it.judge && worst(it.judge, [figures.peak, ...figures.shorter.map((each) => each.peak)]),
     unreadUs: unreadUs(it, timesUs),
+    uncertainUs: uncertainUs(it),
     unseenWith: unseenWith(it),
     doubt: doubt(it),
     shares,
@@ -63,6 +66,16 @@ function doubt(it: CheckedExcursion) {
   const all = layers.flatMap((each) => insertions(it.readings, each));
   const first = all.find((each) => each.others.length) ?? all[0];
   return first && { ...first, startUs: layers.flat()[0]?.startUs };
+}
+
+/** Returns for how long the excursions lie where a reading that is not shown may end them. */
+function uncertainUs(it: CheckedExcursion): bigint {
+  const holes = joined(holesOf(it.readings));
+  const within = ({ startUs, untilUs }: Episode) =>
+    holes.map((at) => greatest(least(untilUs, at.toUs) - greatest(startUs, at.fromUs), 0n));
+  return [leading(it), it.current]
+    .map(({ excursions }) => sum(excursions.flatMap(within)))
+    .reduce(greatest);
 }
 
 /**

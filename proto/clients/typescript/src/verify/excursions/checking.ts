@@ -28,7 +28,14 @@ import { begun, figuresOf, greatest, least, scan } from "./episodes.js";
 import { checkLegs } from "./legs.js";
 import { checkReadings, heightBefore } from "./readings.js";
 import { type Claim, checkRecords, type Records, type State, take, takeAny } from "./records.js";
-import type { CheckedExcursion, Episode, Figures, Readings, Since } from "./result.js";
+import {
+  type CheckedExcursion,
+  type Episode,
+  type Figures,
+  holesOf,
+  type Readings,
+  type Since,
+} from "./result.js";
 
 const STATED_MAX = 1_000;
 const CALENDAR_END_US = 253_402_300_800_000_000n;
@@ -199,8 +206,7 @@ function episodesOf(
   asRecorded: boolean,
 ): Episode[] {
   if (!judge) return stated(claim, readings, asRecorded);
-  // The other gaps put readings in doubt, but leave none out that count.
-  const holes = readings.gaps.filter(({ kind }) => kind !== "refused" && kind !== "disputed");
+  const holes = holesOf(readings);
   // Public readings can lie within a gap. An overhang has the next period's own readings.
   const whole = [...readings.withheld, ...holes.filter(({ kind }) => kind !== "private")];
   const samples = asRecorded ? readings.asRecorded : readings.current;

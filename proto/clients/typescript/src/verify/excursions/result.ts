@@ -160,6 +160,11 @@ export function isOnlyWithheld({ gaps }: Readings): boolean {
   return gaps.every((it) => it.kind === "private");
 }
 
+/** Returns the gaps in which readings may be missing. The others only put readings in doubt. */
+export function holesOf({ gaps }: Readings): Gap[] {
+  return gaps.filter(({ kind }) => kind !== "refused" && kind !== "disputed");
+}
+
 /** Returns the figures with which the answer begins: a correction never hides an excursion. */
 export function leading({ recorded, current }: CheckedExcursion): Figures {
   return recorded?.excursions.length ? recorded : current;

@@ -39,7 +39,8 @@ function isYounger(raw: Uint8Array | null, { ended }: SeriesBinding): boolean {
   return !raw || stored(raw, fields({ firstHeight: int }), "a record").firstHeight > ended;
 }
 
-function joined(periods: readonly Period[]): Gap[] {
+/** Returns periods in the order of time. Those that touch become one. */
+export function joined(periods: readonly Period[]): Gap[] {
   const result: { fromUs: bigint; toUs: bigint }[] = [];
   for (const it of periods.toSorted((one, other) => natural(one.fromUs, other.fromUs))) {
     const last = result.at(-1);
