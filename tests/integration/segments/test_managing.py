@@ -83,6 +83,16 @@ def test_seller_and_buyer_each_erase_their_own_period_and_hear_of_the_other(site
     assert periods(seller, "b") == {"x": [((), 0), ((THEM,), 366)]}
 
 
+def test_a_buyer_learns_before_approving_that_it_gets_no_past_private_samples(site):
+    site.client().submit(op.create_twin("sold"), op.bind_series("sold", ["flow"], [US]))
+    seller, buyer = (("--profile", site.profile_file(it)) for it in ("utility", "maintenance"))
+    sale = "access", "transfer", "sold", "maintenance", "--ask", "--reason", "spare"
+    number = commands.answer(*sale, *seller)["number"]
+    for command in (("show", number), ("approve", number, "--dry-run")):
+        warnings = commands.answer("approval", *command, *buyer)["warnings"]
+        assert sum("of sold so far (flow) keep their readers" in it for it in warnings) == 1
+
+
 def test_many_series_are_erased_in_several_transactions(site):
     ledger, names = site.client(), [f"s{number}" for number in range(320)]
     ledger.submit(op.create_twin("c"), op.bind_series("c", names, [US]))

@@ -6,7 +6,7 @@ from typing import Final
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.rule_rights import visible_policy
-from twinledger.client.plans.consequences.terms import kept_content
+from twinledger.client.plans.consequences.terms import kept_content, kept_series
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.inputs.findings import Finding, Weight
@@ -35,6 +35,8 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
                 warnings.append(Finding("POLICY_STAYS", text, twin=transfer.twin_id))
             twin = await reads.twin(transfer.twin_id, None)
             warnings += kept_content(twin.id, twin.contents, transfer.new_owner)
+            series = [each.name for each in twin.private_series]
+            warnings += kept_series(twin.id, series, transfer.new_owner)
     if unseen:
         text = f"The policy of {some(unseen)} stays with a transfer, and could not be read in full."
         text += " Others may keep rights, so have an admin read it first."
