@@ -24,7 +24,7 @@ def spells(series: Series, member: str, limit: int) -> list[Spell]:
     """The public part stands alone. The private one is judged together with it."""
     result, hidden = [], series.hidden(member)
     every = [it for it in series.of(member) if it.value is not None]
-    corrected_us = [it.time_us for it in series.of(member) if it.values[1:]]
+    corrected_us = [it.time_us for it in series.of(member) if it.is_corrected_while_private]
     for is_private in (False, True) if series.periods else (False,):
         own = [it for it in every if is_private or not it.terms]
         for it in episodes([(each.time_us, each.value) for each in own], limit):
@@ -67,6 +67,7 @@ class Term:
 
     rule: Rule
     since_step: int
+    began_private: bool
     due: list[Spell] = field(default_factory=list)
     possible: list[Spell] = field(default_factory=list)
     kept: list[Spell] = field(default_factory=list)
@@ -75,6 +76,7 @@ class Term:
     """All that were due or possible around corrections."""
     is_over: bool = False
     last_step: int = -1
+    last_us: int = 0
     replaced: set[bool] = field(default_factory=set)
     """The parts, by `is_private`, in which a later version of the rule has taken its place."""
 
@@ -82,7 +84,7 @@ class Term:
         """Takes in one step."""
         changed = [it for it in series.of(member) if it.corrected_step == step]
         if not self.is_over:
-            before, self.last_step = (self.due, self.possible), step
+            before, self.last_step, self.last_us = (self.due, self.possible), step, now_us
             self._judge(series, member, step, now_us)
             if changed:
                 self.kept += before[0]
@@ -94,10 +96,11 @@ class Term:
         elif changed or any(it.step == step for it in series.of(member)):
             self._loosen(is_corrected=bool(changed))
             self.possible += [
-                it._replace(is_certain=False)
+                it._replace(is_certain=it.is_certain and it.episode.until_us < self.last_us)
                 for it in spells(series, member, self.rule.limit)
                 if it.is_private not in self.replaced
                 and any(each.step <= self.last_step for each in it.samples)
+                and (not it.is_certain or it.episode.lasts(self.rule, FOREVER))
             ]
         self._lose(series, member)
 
@@ -174,10 +177,10 @@ class Alarms:
         if rule and not (bound and bound.rule == rule):
             for earlier in (it for it in self.terms if it.rule.name == rule.name):
                 if earlier.rule == rule:
-                    earlier.due, earlier.kept = [], []  # they follow the readings again
+                    earlier.due, earlier.kept = [], earlier.kept + earlier.due  # figures may change
                 else:
                     earlier.replaced.add(bool(series.periods))
-            self.terms.append(Term(rule, step))
+            self.terms.append(Term(rule, step, bool(series.periods)))
         for term in self.terms:
             term.follow(series, self.member, step, now_us)
 

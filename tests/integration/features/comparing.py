@@ -174,6 +174,7 @@ class Comparison:
         assert sorted((it["time_us"], it["value"]) for it in samples["items"]) == pairs
         figures = (totals["totals"].get(it) for it in ("count", "min", "max", "sum"))
         _require_totals(tuple(figures), pairs)
+        assert not pairs or math.isclose(totals["totals"]["mean"], _figures(pairs)[3] / len(pairs))
         self.counts["samples of mirrors"] += len(pairs)
 
     # Alarms.
@@ -181,8 +182,10 @@ class Comparison:
     def _listed_alarms(self, member, twin):
         alarms, listed, series = self._alarms[twin, member], [], twin.series[RULED]
         corrected_us = {it.time_us for it in series.samples if it.values[1:] and not it.terms}
+        private_only = {it.rule.version for it in alarms.terms if it.began_private}
         for it in self._rest(member, f"/alarms?twin={twin.id}&limit=200")["items"]:
-            if series.periods and it["kind"] == "event" and it["time_us"] in corrected_us:
+            is_fired = (it["kind"], it["name"]) == ("event", "warm") and it["rule"] in private_only
+            if is_fired and it["time_us"] in corrected_us:
                 continue  # the ledger has fired, with a rule that has no public part
             spell = it["episode"] or (it["correction"] or {}).get("before")
             if it["name"] != "warm" or not spell:

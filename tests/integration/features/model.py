@@ -27,6 +27,7 @@ class Sample:
     terms: "Period | None"
     """A copy of the period that took it. None if it is public."""
     corrected_step: int = -1
+    is_corrected_while_private: bool = False
 
     @property
     def value(self):
@@ -158,6 +159,11 @@ class Twin:
     @property
     def custodian(self):
         return self.legs[-1][1]
+
+    @property
+    def is_first_leg_shared(self):
+        """Whether a former owner would get another's time. Then a new series refuses CUSTODIAN."""
+        return bool(self.first_giver) and self.legs[self.first_giver][1] != self.owner
 
     def shares(self, from_us, to_us):
         """Yields each custodian with its part of a span, if it has one."""

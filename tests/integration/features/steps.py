@@ -125,6 +125,8 @@ class Steps:
         (twin, name, series), options = case, {}
         if not series.current and twin.owner in self._defaults:
             named = self._defaults[twin.owner]
+            if CUSTODIAN in named and twin.is_first_leg_shared and not series.periods:
+                return None
             options = {"readers": _subjects({twin.owner, *named})} if twin.is_restricted else {}
             twin.name_readers(series, named, self.now_us)
         elif not series.current:
@@ -157,7 +159,7 @@ class Steps:
     def _readers(self, twin):
         other = self._other(twin.owner)
         choices = [{other}, {other, self._other(twin.owner, other)}]
-        if all(self._is_member(member) for _, member in twin.legs):
+        if all(self._is_member(member) for _, member in twin.legs) and not twin.is_first_leg_shared:
             choices += [{CUSTODIAN}, {CUSTODIAN}, {CUSTODIAN, other}]
         return self.chance.choice(choices)
 
@@ -208,6 +210,7 @@ class Steps:
             twins.correct(twin.id, name, sample.time_us, new, **options)
         sample.values.append(new)
         sample.corrected_step = self.number
+        sample.is_corrected_while_private = bool(twin.series[name].periods)
         return self.doing
 
     def _hour(self, member, twin, name, time_us):

@@ -143,8 +143,22 @@ def test_minutes_that_withheld_readings_may_refute_are_no_minimum(mirrors, verif
     period = {"from": "2026-03-02T11:00Z", "to": "2026-03-02T12:00Z"}
     text = verdict(verifiers, owner, carrier, "within", **period)
     assert "They may REFUTE 20 minutes" in text
-    assert "at least 20 minutes" not in text
+    assert "at least" not in text
     assert "had no excursion" in verdict(verifiers, owner, owner, "within", **period)
+
+
+def test_a_withheld_reading_may_hold_until_the_next_one_that_is_shown(mirrors, verifiers):
+    owner, carrier = mirrors
+    reading = op.rule(f"member:{carrier.member}", [Permission.READ])
+    binding = op.bind_series("live", ["load"], ["custodian", f"member:{owner.member}"])
+    write(owner, op.create_twin("live", model="Lift"), op.put_rule("live", reading), binding)
+    record(owner, "live", [(31, 5.0)])
+    handing = op.hand_over("live", owner.member, carrier.member, at=Timestamp(NINE_US))
+    authors = [it.layout.identity(it.admin) for it in mirrors]
+    as_admin(owner, lambda it: it.submit(handing, authors=authors))
+    record(owner, "live", [(30, 12.0), (90, 5.0)])
+    period = {"from": "2026-03-02T09:00Z", "to": "2026-03-02T11:00Z"}
+    assert "They may REFUTE 60 minutes" in verdict(verifiers, owner, carrier, "live", **period)
 
 
 def test_a_public_reading_from_before_the_period_states_no_excursion(mirrors, verifiers):

@@ -1,16 +1,18 @@
 """A day's segments are destroyed once it is sealed, also under a read that has begun."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
 from tests.integration.segments.holding import Ward
-from twinledger.client import LedgerWarning
+from twinledger.client import Code, LedgerError, LedgerWarning, proofs
 from twinledger.client.correcting.private_hours import PrivateHours
 from twinledger.client.private_series.reading import pages
 from twinledger.exchange.archive.reading import read_archive
 from twinledger.exchange.records import SampleRun
 from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.proofs.fetching import blamed_on_lag
 from twinledger.node.segments.reading.source import ReadableFiles
 from twinledger.testing import TestLedger
 
@@ -66,6 +68,18 @@ def test_an_export_keeps_a_day_that_is_sealed_meanwhile(ward, monkeypatch, tmp_p
     assert [it.values for it in runs] == [[10]]
     kinds = {it.kind for it in result.left_out}
     assert kinds & {"later_samples", "faulty_samples"} == {"later_samples"}
+
+
+def test_a_proof_at_a_block_before_the_seal_is_refused_and_shows_no_gap(ward):
+    day_us = ward.day.day * DAY_US
+    now = proofs.private_series(ward.twins[0], "pulse", day_us, day_us + DAY_US)
+    earlier = replace(now, fields={**now.fields, "height": ward.client.linearize()})
+    seal(ward)
+    assert ward.client.prove(now).series.totals.count == 1
+    with pytest.raises(LedgerError, match="sealed after block") as caught:
+        ward.client.prove(earlier)
+    assert caught.value.code is Code.PRUNED
+    assert blamed_on_lag(earlier, caught.value).code is Code.HEIGHT_NOT_REACHED
 
 
 def test_a_correction_that_no_holder_shows_is_not_blamed_on_somebody_else(ward, monkeypatch):

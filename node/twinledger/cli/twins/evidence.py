@@ -175,6 +175,7 @@ def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Cas
     try:  # the other commands of the group work without the mirror's libraries
         from twinledger.cli.mirror.jobs import run_job
         from twinledger.mirror.cases.assembling import assemble
+        from twinledger.mirror.proofs.fetching import blamed_on_lag
     except ModuleNotFoundError as error:
         missing = missing_extra("mirror", error)
         if not isinstance(missing, LedgerError):
@@ -182,7 +183,10 @@ def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Cas
         raise _no_mirror(missing, request, connection) from error
 
     def ask(question: Question) -> Proof:
-        return connection.run(lambda ledger: ledger.prove(question))
+        try:
+            return connection.run(lambda ledger: ledger.prove(question))
+        except LedgerError as error:
+            raise blamed_on_lag(question, error) from None
 
     work = partial(assemble, request=request, ask=ask)
     return run_job(connection, files, work, awaits_alarms=bool(request.alarm))

@@ -171,7 +171,7 @@ class RaisedAlarm:
         returned: Whether it was closed, and is open again because its condition went on.
         is_private: Whether it rests on private samples.
         summary: One sentence with its twin, name and figures.
-        is_outdated: Whether its readings were corrected after its version of the rule was replaced.
+        is_outdated: Whether its readings have changed since its version of the rule was replaced.
             `episode` and `correction` do not follow such a correction.
         seen_at_us: In a list, up to when the readings were checked. Give it with a closing, so that
             this covers nothing that came later. None if no rule of its twin raises its name.

@@ -15,7 +15,7 @@ from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes import corrections, terms
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind
-from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup
+from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup, has_later
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.stores import private_store
 from twinledger.mirror.episodes.tracks import condition_of
@@ -73,7 +73,7 @@ def _rest_us(view: View, row: Alarm, *, is_private: bool) -> int:
 
 
 def is_outdated(view: View, row: Alarm, *, is_private: bool) -> bool:
-    """Returns whether an alarm's readings were corrected after its version was replaced.
+    """Returns whether an alarm's readings have changed since its version was replaced.
 
     The reader must be one who may have its figures.
     """
@@ -89,6 +89,10 @@ def is_outdated(view: View, row: Alarm, *, is_private: bool) -> bool:
     with suppress_codes(*OLD_SAMPLES):
         last = corrections.newest(view, wanted, 1)
     is_later = any(it.height > max(height, row.corrected_height) for it in last)
+    if not is_later and row.kind == Kind.EPISODE:
+        span = period[0], max(period[1], row.time_us)
+        with suppress_codes(*OLD_SAMPLES):
+            is_later = any(has_later(view, it, span, height) for it in inputs.series)
     return is_later and not _is_tracked(view, row, is_private=is_private)
 
 

@@ -88,7 +88,7 @@ def correction(alarm: RaisedAlarm) -> str:
 
 def outdated(alarm: RaisedAlarm, episodes: str) -> str:
     """Returns a sentence that points to a list of episodes, if it `is_outdated`; or nothing."""
-    text = "Its readings were corrected after the rule was replaced"
+    text = "Readings were corrected or added after the rule was replaced"
     return f"{text}; {episodes} has the present figures." if alarm.is_outdated else ""
 
 

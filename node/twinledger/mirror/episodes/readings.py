@@ -34,6 +34,9 @@ _JSON: Final = f"CASE WHEN length(json) > {_CHARACTERS_MAX} THEN '' ELSE json EN
 CHANGES: Final = f"""SELECT time_us, height, version, removed, {_JSON} FROM changes
     WHERE twin_id = ? AND key = ? AND height <= ?"""
 """The query for the rows that `reading_of` takes of a property or relationship."""
+_SERIES_ID: Final = "SELECT series_id FROM series_ids WHERE twin_id = ? AND series = ?"
+_MOVED_MAX: Final = 10_000
+"""Of a period's samples that have moved to Iceberg, so many are searched for a later one."""
 PRIVATE_COLUMNS: Final = f"time_us, height, 0, number, {_JSON}"
 _TOO_LARGE: Final = Unreadable(State.FAILED, "a value is too large, or too many have one time")
 _FIRST_REACH_US: Final = 15 * MINUTE_US
@@ -165,13 +168,26 @@ def nearest(view: View, lookups: Sequence[Lookup], count: int) -> list[list[Read
     ]
 
 
+def has_later(view: View, series: Source, period: tuple[int, int], height: int) -> bool:
+    """Returns whether a period has a sample that was recorded after a block."""
+    name = series.key.removeprefix(SERIES_PREFIX)
+    for (series_id,) in all_rows(view.connection, _SERIES_ID, series.twin_id, name):
+        query = _samples(view, Lookup(series, *period, False), name, _MOVED_MAX)
+        query += " AND time_us >= ? AND time_us < ? AND height > ? LIMIT 1"
+        if all_rows(view.connection, query, series_id, view.height, *period, height):
+            return True
+    if not (series.bound and (slots := slots_of([series.bound]))):
+        return False
+    table = view.lake.samples(slots, *period, after_height=height, height=view.height)
+    return any(view.lake.rows(f"SELECT 1 FROM {table} LIMIT 1"))
+
+
 def _public(view: View, lookup: Lookup, count: int) -> list[Any]:
     source, from_us, to_us = lookup[:3]
     query, key = CHANGES, [source.twin_id, source.key, view.height]
     if is_series(source.key):
-        ids = "SELECT series_id FROM series_ids WHERE twin_id = ? AND series = ?"
         name = source.key.removeprefix(SERIES_PREFIX)
-        if not (known := all_rows(view.connection, ids, source.twin_id, name)):
+        if not (known := all_rows(view.connection, _SERIES_ID, source.twin_id, name)):
             return []
         query, key = _samples(view, lookup, name, count), [known[0][0], view.height]
     query += " AND time_us >= ? AND time_us < ? ORDER BY time_us"

@@ -76,7 +76,15 @@ async def from_node(mirror: Mirror, identity: str, question: Question) -> Proof:
         except LedgerError as error:
             if error.code is Code.TRANSACTION_NOT_FOUND:  # the mirror has it, so it did exist
                 raise LedgerError(Code.PRUNED, "only the mirror has that transaction") from error
-            raise
+            raise blamed_on_lag(question, error) from None
+
+
+def blamed_on_lag(question: Question, error: LedgerError) -> LedgerError:
+    """Returns a node's refusal. A mirror asks for a private series only at its newest block."""
+    if error.code is Code.PRUNED and question.kind == "series":
+        detail = "this mirror is behind its node, which has private samples only for newer blocks"
+        return LedgerError(Code.HEIGHT_NOT_REACHED, detail, next_step="Try again in a moment.")
+    return error
 
 
 async def _from_archive(mirror: Mirror, identity: str, question: Question) -> Proof:

@@ -138,6 +138,9 @@ class Proving:
             permitted = replace(permitted, source=files)
         kind = request.WhichOneof("claim") or ""
         claim = _claim(permitted, kind, getattr(request, kind), caller)
+        if files is not None:
+            asked = request.series
+            files.require_unsealed(asked.height if asked.HasField("height") else None)
         if not under_size:
             return pb.ProveResponse(bundle=permitted.builder.bundle(claim, request.trusted_size))
         raw = encode_claim(claim)

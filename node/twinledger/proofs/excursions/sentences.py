@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable
 from itertools import pairwise
 
@@ -74,8 +75,12 @@ def _doubt(it: Excursion) -> Shape | None:
 
 
 def _uncertain_us(it: Excursion) -> int:
-    """Returns for how long the excursions lie where a reading that is not shown may end them."""
-    holes = merged(Gap(GapKind.PRIVATE, each.from_us, each.to_us) for each in it.readings.holes)
+    """Returns for how long the excursions lie where a reading that is not shown may hold."""
+    times_us = [*it.times_us, it.claim.to_us]
+    holes = merged(
+        Gap(GapKind.PRIVATE, each.from_us, times_us[bisect_left(times_us, each.to_us)])
+        for each in it.readings.holes
+    )
     return max(
         sum(
             max(min(each.until_us, at.to_us) - max(each.start_us, at.from_us), 0)

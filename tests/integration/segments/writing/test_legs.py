@@ -2,12 +2,14 @@
 
 import asyncio
 from datetime import timedelta
+from warnings import catch_warnings
 
 import pytest
 
 from tests.integration.segments.writing.looking import refused, values
 from twinledger.client import Code, Permission, connect
 from twinledger.client import operations as op
+from twinledger.client.plans.consequences import first_leg
 from twinledger.client.private_series.transport import SegmentTransport
 from twinledger.connectors import Outbox, Reading
 
@@ -47,6 +49,53 @@ def test_the_last_custodian_sends_a_whole_trip_and_gets_only_its_own_leg(site, c
     with refused(Code.SERIES_IS_PRIVATE):
         site.client("insurer").twins.samples(twin, "pulse")
     assert values(clinic, twin) == [6, 5, 4, 3, 2]
+
+
+def sell(site, twin, seller, buyer):
+    site.client(seller).access.transfer(twin, buyer, authors=admins(site, seller, buyer))
+
+
+@pytest.fixture(params=["share", "record"])
+def bind(request, site, twin, ago):
+    def for_custodian(member, series):
+        owner = site.client(member)
+        if request.param == "share":
+            owner.content.share(twin, series, ["custodian"], make_private=True)
+        else:
+            owner.twins.record(twin, {series: [(ago(0), 1)]}, readers=["custodian"])
+
+    return for_custodian
+
+
+def test_no_former_owner_gets_the_time_of_an_earlier_one_as_its_leg(site, twin, ago, bind):
+    sell(site, twin, "clinic", "insurer")
+    hand(site, twin, "insurer", "maker", None)
+    bind("insurer", "heat")
+    sell(site, twin, "insurer", "maker")
+    with refused(Code.BAD_READERS):
+        bind("maker", "pulse")
+    owner = site.client("maker")
+    owner.content.share(twin, "pulse", make_private=True)
+    owner.content.share(twin, "pulse", ["custodian"])
+    owner.twins.record(twin, {"pulse": [(ago(6), 6)]})
+    assert values(owner, twin) == [6]
+    with refused(Code.SERIES_IS_PRIVATE):
+        site.client("insurer").twins.samples(twin, "pulse")
+
+
+def test_a_first_owner_gets_its_leg_from_a_buyer_who_is_warned_only_in_doubt(
+    site, twin, ago, bind, monkeypatch
+):
+    hand(site, twin, "clinic", "maker", ago(5))
+    sell(site, twin, "clinic", "maker")
+    with catch_warnings(record=True, action="always") as caught:
+        bind("maker", "pulse")
+        monkeypatch.setattr(first_leg, "_UPDATES_MAX", 1)
+        bind("maker", "heat")
+    [warning] = (str(it.message) for it in caught if "earlier owner" in str(it.message))
+    assert f"gives clinic all samples of {twin} (heat)" in warning
+    site.client("maker").twins.record(twin, {"pulse": [(ago(6), 6)]})
+    assert values(site.client("clinic"), twin) == [6]
 
 
 def test_without_its_node_an_owner_is_told_that_other_legs_are_missing(site, clinic, twin, ago):

@@ -72,6 +72,14 @@ def test_only_a_correction_in_or_next_to_its_episode_outdates_an_alarm(box):
     assert first(box).is_outdated
 
 
+def test_only_a_late_reading_in_its_episode_outdates_an_alarm(box):
+    replaced(box)
+    box.send([(-3, 4.0), (17, 4.0)])
+    assert not first(box).is_outdated
+    box.send([(2, 4.0)])
+    assert (first(box).is_outdated, first(box).episode.peak) == (True, 99)
+
+
 @pytest.mark.parametrize("step", ["disabled", "bound again"])
 def test_an_alarm_that_follows_corrections_is_not_outdated(box, step):
     box.adopt()

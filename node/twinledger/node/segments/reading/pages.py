@@ -102,10 +102,7 @@ def series_page(permitted: PermittedClaims, files: ReadableFiles, request: Any) 
     spans = [each._replace(to_us=min(each.to_us, asked.to_us)) for each in spans]
     piece = _Piece(files.held, files.visibility, files.lacking, spans=spans, first_file=first_file)
     claim = _claim(permitted, piece, asked, several)
-    if piece.lacking & piece.sealed_later:  # the samples are here, so a gap would be untrue
-        if asked.HasField("height") and not first_file:
-            raise LedgerError(Code.PRUNED, f"a day was sealed after block {asked.height}")
-        raise LedgerError(Code.OVERLOADED, "a day was sealed while it was read")
+    piece.require_unsealed(asked.height if asked.HasField("height") and not first_file else None)
     return pb.ProveResponse(claim=encode_claim(claim), next_file=piece.next_file)
 
 

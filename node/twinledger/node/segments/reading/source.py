@@ -91,6 +91,16 @@ class ReadableFiles:
             self.sealed_later.add((collection, day))
         return next((it for it in record.seals if used and it.number == used.number), None)
 
+    def require_unsealed(self, height: int | None) -> None:
+        """Raises if a later seal has replaced what a claim lacks, so that its gap would be untrue.
+
+        `height` is the block that the caller has named, if any.
+        """
+        if self.lacking & self.sealed_later:
+            if height is not None:
+                raise LedgerError(Code.PRUNED, f"a day was sealed after block {height}")
+            raise LedgerError(Code.OVERLOADED, "a day was sealed while it was read")
+
     def open(self, collection: str, day: int, of: SegmentEntry | Seal) -> SegmentFile | None:
         """Returns a file; None if it is not here or cannot be read."""
         check_read(0)

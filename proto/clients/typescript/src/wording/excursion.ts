@@ -41,7 +41,7 @@ export function excursionShape(it: CheckedExcursion): object {
     isAsRecorded: figures === it.recorded,
     worst: it.judge && worst(it.judge, [figures.peak, ...figures.shorter.map((each) => each.peak)]),
     unreadUs: unreadUs(it, timesUs),
-    uncertainUs: uncertainUs(it),
+    uncertainUs: uncertainUs(it, timesUs),
     unseenWith: unseenWith(it),
     doubt: doubt(it),
     shares,
@@ -68,9 +68,14 @@ function doubt(it: CheckedExcursion) {
   return first && { ...first, startUs: layers.flat()[0]?.startUs };
 }
 
-/** Returns for how long the excursions lie where a reading that is not shown may end them. */
-function uncertainUs(it: CheckedExcursion): bigint {
-  const holes = joined(holesOf(it.readings));
+/** Returns for how long the excursions lie where a reading that is not shown may hold. */
+function uncertainUs(it: CheckedExcursion, timesUs: readonly bigint[]): bigint {
+  const holes = joined(
+    holesOf(it.readings).map(({ fromUs, toUs }) => ({
+      fromUs,
+      toUs: timesUs.find((each) => each >= toUs) ?? it.toUs,
+    })),
+  );
   const within = ({ startUs, untilUs }: Episode) =>
     holes.map((at) => greatest(least(untilUs, at.toUs) - greatest(startUs, at.fromUs), 0n));
   return [leading(it), it.current]
