@@ -6,6 +6,7 @@ from itertools import count, cycle
 import pytest
 import requests
 
+from tests.support.cli.user import until
 from tests.support.clients.verifiers import verifiers as verifiers  # noqa: PLC0414
 from tests.support.execution.ruling import adopted
 from tests.support.mirror.acting import as_admin, companies, write
@@ -73,7 +74,14 @@ def verdict(verifiers, mirror, sender, twin_id, **period) -> str:
     token = logins.add_token(mirror.logins, f"sender-{next(_NUMBERS)}", sender.admin)[1]
     url, headers = f"{mirror.url}/api/v1/twins/{twin_id}", {"Authorization": f"Bearer {token}"}
     query = {"alarm": "overload", "format": "proof", **period}
-    got = requests.get(f"{url}/evidence", query, headers=headers, timeout=120)
+    got = None
+
+    def is_answered():
+        nonlocal got
+        got = requests.get(f"{url}/evidence", query, headers=headers, timeout=120)
+        return got.ok or got.json()["code"] != "HEIGHT_NOT_REACHED"
+
+    until(is_answered, "the lake has the samples")
     assert got.ok, got.text
     assert sender is mirror or struct.pack(">d", RIVALS) not in got.content
     file = ProofFile(twin_id, got.content, mirror.layout.profile.chain_id)

@@ -15,9 +15,9 @@ from typing import Final, NamedTuple
 from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.alarms import access, queries
+from twinledger.mirror.alarms import access, coverage, queries
 from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
 from twinledger.mirror.cases.request import CaseRequest
 from twinledger.mirror.cases.scope import Scope
@@ -25,7 +25,7 @@ from twinledger.mirror.episodes import readings
 from twinledger.mirror.episodes.lookups import height_at
 from twinledger.mirror.episodes.pieces import END_US, Episode, State, episodes_of
 from twinledger.mirror.episodes.scanner import Reading, Scanner, Unreadable
-from twinledger.mirror.episodes.sources import Inputs, inputs_of
+from twinledger.mirror.episodes.sources import Inputs, block_time_us, inputs_of
 from twinledger.mirror.episodes.terms import added_height, terms_of
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import is_series
@@ -97,7 +97,7 @@ def find(view: View, request: CaseRequest) -> Dispute:
     """Chooses what the request leaves open. It reads private samples from the view's lake.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, BAD_REQUEST or ACCESS_DENIED.
+        LedgerError: TWIN_NOT_FOUND, BAD_REQUEST, ACCESS_DENIED or HEIGHT_NOT_REACHED.
     """
     scope = Scope.of(view, request, view.height)
     request = scope.request
@@ -118,6 +118,7 @@ def find(view: View, request: CaseRequest) -> Dispute:
     )
     if not access.reads_inputs(view, scope.twin_id, inputs):
         raise LedgerError(Code.ACCESS_DENIED, f"you may not read all that {rule} reads")
+    _require_samples(scope, inputs)
     since_us = newest.span[1] - _REACH_US if newest and request.from_us is None else scope.from_us
     own = [it for it in alarms if it.rule == rule and it.span[1] >= since_us]
     if others := [it for it in alarms if it not in own]:
@@ -141,6 +142,19 @@ def find(view: View, request: CaseRequest) -> Dispute:
             f"The period has whole hours: from {moment(period[0])} to {moment(period[1])}."
         )
     return Dispute(rule, inputs, *period, layers, scope.choices, scope.left_out)
+
+
+def _require_samples(scope: Scope, inputs: Inputs) -> None:
+    """Raises if the lake still lacks samples from before the question. They may be the alarm's."""
+    view = scope.view
+    bounds = (it.bound for it in inputs.sources if it.bound)
+    collections = {it.bindings[at].collection for it in bounds for at in it.readable}
+    if collections and view.lake.height < view.height:
+        asked_us = view.visibility.time_us - coverage.WAIT_S * SECOND_US
+        pending = (view.lake.pending(it, scope.from_us, scope.to_us) for it in collections)
+        if block_time_us(view, view.lake.height + 1) <= asked_us and any(pending):
+            detail = "the mirror is still fetching private samples of the period"
+            raise LedgerError(Code.HEIGHT_NOT_REACHED, detail, next_step="Try again in a moment.")
 
 
 def scan(view: View, inputs: Inputs, from_us: int, to_us: int, *, as_recorded: bool) -> Scanned:
