@@ -215,6 +215,21 @@ def test_damage_found_while_reading_is_reported(tmp_path: Path) -> None:
     database.close()
 
 
+@pytest.mark.parametrize("count", [1, 100])
+def test_a_scan_reports_damage_that_no_key_follows(tmp_path: Path, count: int) -> None:
+    last = bytes(range(256)) * 20
+    with closing(opened(tmp_path / "x", create=True)) as database:
+        database.write([(bytes([n]), bytes(5000)) for n in range(count - 1)], sync=True)
+        database.write([(b"z", last)], sync=True)
+    opened(tmp_path / "x").close()
+    [table] = (tmp_path / "x").glob("*.ldb")
+    table.write_bytes(table.read_bytes().replace(last[100:110], bytes(10), 1))
+    with closing(opened(tmp_path / "x")) as database:
+        for scan in (database.scan, database.seeking().short_scan):
+            with refused(Code.DATA_DAMAGED):
+                list(scan(b"", b"\xff"))
+
+
 def test_a_snapshot_stays_as_it_was(tmp_path: Path) -> None:
     database = opened(tmp_path / "x", create=True)
     database.write([(b"a", b"1"), (b"b", b"1")], sync=False)

@@ -71,13 +71,18 @@ class View:
     def scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Yields the pairs of start <= key < stop in the order of their keys.
 
+        Not by plyvel's iterator: 1.5.1 ends without an error if no key follows a damaged block.
+
         Raises:
             LedgerError: DATA_DAMAGED.
             StorageFailure: the read failed.
         """
         try:
-            with self._source.iterator(start=start, stop=stop, verify_checksums=True) as pairs:
-                yield from pairs
+            with self._source.raw_iterator(verify_checksums=True) as cursor:
+                cursor.seek(start)
+                while cursor.valid() and (key := cursor.key()) < stop:
+                    yield key, cursor.value()
+                    cursor.next()
         except plyvel.Error as error:
             raise self._translated(error, "read") from error
 
