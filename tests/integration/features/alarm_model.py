@@ -67,7 +67,6 @@ class Term:
 
     rule: Rule
     since_step: int
-    began_private: bool
     due: list[Spell] = field(default_factory=list)
     possible: list[Spell] = field(default_factory=list)
     kept: list[Spell] = field(default_factory=list)
@@ -180,7 +179,7 @@ class Alarms:
                     earlier.due, earlier.kept = [], earlier.kept + earlier.due  # figures may change
                 else:
                     earlier.replaced.add(bool(series.periods))
-            self.terms.append(Term(rule, step, bool(series.periods)))
+            self.terms.append(Term(rule, step))
         for term in self.terms:
             term.follow(series, self.member, step, now_us)
 

@@ -181,12 +181,12 @@ class Comparison:
 
     def _listed_alarms(self, member, twin):
         alarms, listed, series = self._alarms[twin, member], [], twin.series[RULED]
-        corrected_us = {it.time_us for it in series.samples if it.values[1:] and not it.terms}
-        private_only = {it.rule.version for it in alarms.terms if it.began_private}
+        public = (it for it in series.samples if not it.terms)
+        corrected_us = {it.time_us for it in public if it.is_corrected_while_private}
         for it in self._rest(member, f"/alarms?twin={twin.id}&limit=200")["items"]:
-            is_fired = (it["kind"], it["name"]) == ("event", "warm") and it["rule"] in private_only
-            if is_fired and it["time_us"] in corrected_us:
-                continue  # the ledger has fired, with a rule that has no public part
+            if (it["kind"], it["name"]) == ("event", "warm") and it["time_us"] in corrected_us:
+                assert it["verdict"] == "not_checked"
+                continue  # the ledger has fired after the public part of the series had ended
             spell = it["episode"] or (it["correction"] or {}).get("before")
             if it["name"] != "warm" or not spell:
                 raise NotYet(it)
