@@ -84,10 +84,11 @@ class Term:
         changed = [it for it in series.of(member) if it.corrected_step == step]
         if not self.is_over:
             before, self.last_step, self.last_us = (self.due, self.possible), step, now_us
-            self._judge(series, member, step, now_us)
             if changed:
                 self.kept += before[0]
-                self.corrected += [*before[0], *before[1], *self.due, *self.possible]
+                self.corrected += [*before[0], *before[1]]
+            self._judge(series, member, step, now_us)
+            self.corrected += [*self.due, *self.possible] * bool(changed)
             late_us = [it.time_us for it in series.of(member) if it.step == step]
             self.kept = [
                 it for it in self.kept if not any(it.episode.meets(us, us) for us in late_us)
@@ -120,6 +121,9 @@ class Term:
             within = (each for each in series.of(member) if it.episode.meets(*[each.time_us] * 2))
             last_step = max(max(each.step, each.corrected_step) for each in within)
             is_new = all(each.step >= self.since_step for each in it.samples)
+            span = it.episode.start_us, it.episode.until_us
+            is_rest = any(each.episode.meets(*span) for each in self.corrected)
+            is_claimed = is_rest or last_step >= self.since_step
             # Without further readings, the rest of a duration passes in block time.
             known_us = now_us if last_step < step else it.episode.last_us
             if it.is_certain and is_new and it.episode.lasts(self.rule, known_us):
@@ -127,7 +131,7 @@ class Term:
             elif (
                 not it.is_certain
                 or it.episode.end_us is None
-                or (last_step >= self.since_step and it.episode.lasts(self.rule, now_us))
+                or (is_claimed and it.episode.lasts(self.rule, now_us))
             ):
                 self.possible.append(it)
 
