@@ -148,15 +148,19 @@ class Planner:
             self.forms.forget(meant)
         return replace(plan, findings=(*plan.findings, *findings)) if findings else plan
 
-    async def with_series_checks(self, plan: WritePlan, seconds: float | None) -> WritePlan:
+    async def with_series_checks(
+        self, plan: WritePlan, seconds: float | None, *, is_built: bool = False
+    ) -> WritePlan:
         """Stops a plan after which a rule would read a private series, unless that is confirmed.
 
-        It also stops one that gives a former owner the samples of another.
+        It also stops one that gives a former owner the samples of another, unless it `is_built`.
         """
         if _BLINDING.isdisjoint([each.WhichOneof("kind") for each in plan.operations]):
             return plan
         findings, error = await blind_rules.examine(self._session, plan.operations, seconds)
-        of_legs, errors = await first_leg.examine(self._session, plan.operations)
+        of_legs, errors = await first_leg.examine(
+            self._session, plan.operations, refuses=not is_built
+        )
         plan = replace(plan, findings=(*plan.findings, *findings, *of_legs))
         return stopped(plan, it) if (it := next(iter(errors.values()), error)) else plan
 
@@ -264,7 +268,7 @@ class Planner:
             )
         if self._session.has_protocol_3:
             async with best_effort(self._session, seconds):
-                plan = await self.with_series_checks(WritePlan((*every,)), seconds)
+                plan = await self.with_series_checks(WritePlan((*every,)), seconds, is_built=True)
                 findings += [Finding(each.code, each) for each in plan.findings]
         return findings + await self.of_values(every, seconds)
 

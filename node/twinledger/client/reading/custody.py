@@ -49,14 +49,13 @@ async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, Custody
     return holders
 
 
-async def first_hand_overs_of_sellers(
+async def first_entries(
     reads: Reads, twin_ids: Sequence[str]
-) -> dict[str, CustodyEntry]:
-    """Returns the first entry of each readable twin that its giver owns no longer."""
+) -> dict[str, tuple[str, CustodyEntry | None]]:
+    """Returns the owner and any first entry of each readable twin."""
     return {
-        twin.twin_id: entry
+        twin.twin_id: (twin.owner, CustodyEntry.decode(raw) if raw else None)
         async for twin, raw in _with_records(reads, twin_ids, lambda it: entry_key(it, 1))
-        if raw and (entry := CustodyEntry.decode(raw)).giver != twin.owner
     }
 
 

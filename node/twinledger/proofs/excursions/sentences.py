@@ -77,8 +77,9 @@ def _doubt(it: Excursion) -> Shape | None:
 def _uncertain_us(it: Excursion) -> int:
     """Returns for how long the excursions lie where a reading that is not shown may hold."""
     times_us = [*it.times_us, it.claim.to_us]
+    last = len(times_us) - 1
     holes = merged(
-        Gap(GapKind.PRIVATE, each.from_us, times_us[bisect_left(times_us, each.to_us)])
+        Gap(GapKind.PRIVATE, each.from_us, times_us[bisect_left(times_us, each.to_us, hi=last)])
         for each in it.readings.holes
     )
     return max(

@@ -7,7 +7,7 @@ from warnings import catch_warnings
 import pytest
 
 from tests.integration.segments.writing.looking import refused, values
-from twinledger.client import Code, Permission, connect
+from twinledger.client import Code, LedgerWarning, Permission, connect
 from twinledger.client import operations as op
 from twinledger.client.plans.consequences import first_leg
 from twinledger.client.private_series.transport import SegmentTransport
@@ -81,6 +81,27 @@ def test_no_former_owner_gets_the_time_of_an_earlier_one_as_its_leg(site, twin, 
     assert values(owner, twin) == [6]
     with refused(Code.SERIES_IS_PRIVATE):
         site.client("insurer").twins.samples(twin, "pulse")
+
+
+@pytest.mark.parametrize("is_handed", [True, False], ids=["before", "in the same transaction"])
+def test_a_sale_in_the_transaction_of_such_a_binding_is_refused_too(site, twin, is_handed):
+    sell(site, twin, "clinic", "insurer")
+    if is_handed:
+        hand(site, twin, "insurer", "maker", None)
+    operations = [op.hand_over(twin, "insurer", "maker")] * (not is_handed)
+    binding = op.bind_series(twin, ["pulse"], ["member:maker", "custodian"])
+    operations += [op.transfer_twin(twin, "maker"), binding]
+    with refused(Code.BAD_READERS):
+        site.client("insurer").submit(*operations, authors=admins(site, "insurer", "maker"))
+
+
+def test_a_signed_binding_that_gives_a_former_owner_too_much_says_what_to_do(site, twin):
+    sell(site, twin, "clinic", "insurer")
+    hand(site, twin, "insurer", "maker", None)
+    sell(site, twin, "insurer", "maker")
+    owner = site.client("maker")
+    with pytest.warns(LedgerWarning, match="an earlier owner. So unshare member:insurer"):
+        owner.send(owner.sign(op.bind_series(twin, ["pulse"], ["member:maker", "custodian"])))
 
 
 def test_a_first_owner_gets_its_leg_from_a_buyer_who_is_warned_only_in_doubt(
