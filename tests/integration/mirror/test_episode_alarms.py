@@ -222,10 +222,10 @@ def test_a_correction_looks_like_no_failure_and_marks_the_alarm_of_a_replaced_ve
     until(lambda: rest(mirror, "/alarms?twin=urn")["items"][-1]["is_outdated"], "it is outdated")
     user = User(TWINLEDGER_MIRROR__DIR=str(mirror.folder))
     listed = user.type("alarm", "list", "--twin", "urn", "--devnet", mirror.layout.path)
-    assert "urn, stews: Its readings were corrected after the rule was replaced" in listed
+    assert "urn, stews: Readings were corrected or added after the rule was replaced" in listed
     assert "20       9.5" in user.follow(Step.LIST_EPISODES, listed)
     pages = {
-        "/alarms?twin=urn": "Its readings were corrected after the rule was replaced",
+        "/alarms?twin=urn": "Readings were corrected or added after the rule was replaced",
         "/twins/urn": "left the alarm to the mirror",
         "/rules/utility/urn": "the ledger could not tell the duration",
         f"/blocks/{height}": "Rules left an alarm to the mirror 1 time.",
