@@ -203,7 +203,8 @@ class HeldSegments:
 
     def note_replaced(self, day: DayId, replaced: Replaced) -> None:
         """Durably notes that, before any segment is destroyed."""
-        self.store.write_note(f"{day.collection}/{day.day}/replaced", [*replaced])
+        with self.store.locked(day):
+            self.store.write_note(f"{day.collection}/{day.day}/replaced", [*replaced])
 
     # Copies.
 
