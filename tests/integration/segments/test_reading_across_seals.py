@@ -1,7 +1,10 @@
 """A day's segments are destroyed once it is sealed, also under a read that has begun."""
 
 import asyncio
+from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,7 +15,7 @@ from twinledger.client.private_series.reading import pages
 from twinledger.exchange.archive.reading import read_archive
 from twinledger.exchange.records import SampleRun
 from twinledger.ledger.limits import DAY_US
-from twinledger.mirror.proofs.fetching import blamed_on_lag
+from twinledger.mirror.proofs.fetching import from_node
 from twinledger.node.segments.reading.source import ReadableFiles
 from twinledger.testing import TestLedger
 
@@ -79,7 +82,11 @@ def test_a_proof_at_a_block_before_the_seal_is_refused_and_shows_no_gap(ward):
     with pytest.raises(LedgerError, match="sealed after block") as caught:
         ward.client.prove(earlier)
     assert caught.value.code is Code.PRUNED
-    assert blamed_on_lag(earlier, caught.value).code is Code.HEIGHT_NOT_REACHED
+    node = SimpleNamespace(prove=partial(asyncio.to_thread, ward.client.prove))
+    mirror = SimpleNamespace(at_node=lambda _: nullcontext(node))
+    with pytest.raises(LedgerError, match="this mirror is behind") as caught:
+        asyncio.run(from_node(mirror, "clinic/admin", earlier))
+    assert caught.value.code is Code.HEIGHT_NOT_REACHED
 
 
 def test_a_correction_that_no_holder_shows_is_not_blamed_on_somebody_else(ward, monkeypatch):
