@@ -181,6 +181,7 @@ UNPROVEN: dict[str, str] = {
     "ContentService.ListHeld": "a list for a warning; the SDK says it is unproven",
     "SegmentService.GetWriteTerms": "a node's word; the ledger and the readers judge the segment",
     "SegmentService.FindBlindRules": "a list for a question before sending",
+    "SegmentService.FindOpenLegs": "the own node's word, or the strictest of several members'",
     "SegmentService.FindSegment": "a holder's word on a transaction whose block is pruned",
     "SegmentService.StageSegment": "what a holder's node stored; statements confirm it later",
     "SegmentService.ListSegments": "the entries must lead to the digest in the day's record",

@@ -47,6 +47,11 @@ class SegmentServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.FromString,
                 _registered_method=True)
+        self.FindOpenLegs = channel.unary_unary(
+                '/twinledger.v1.SegmentService/FindOpenLegs',
+                request_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindOpenLegsRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindOpenLegsResponse.FromString,
+                _registered_method=True)
         self.FindSegment = channel.unary_unary(
                 '/twinledger.v1.SegmentService/FindSegment',
                 request_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindSegmentRequest.SerializeToString,
@@ -103,6 +108,14 @@ class SegmentServiceServicer(object):
 
     def FindBlindRules(self, request, context):
         """The rules that would read a private series after some operations.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FindOpenLegs(self, request, context):
+        """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
+        it sends late samples into a leg.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -179,6 +192,11 @@ def add_SegmentServiceServicer_to_server(servicer, server):
                     servicer.FindBlindRules,
                     request_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.SerializeToString,
+            ),
+            'FindOpenLegs': grpc.unary_unary_rpc_method_handler(
+                    servicer.FindOpenLegs,
+                    request_deserializer=twinledger_dot_v1_dot_write__terms__pb2.FindOpenLegsRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_write__terms__pb2.FindOpenLegsResponse.SerializeToString,
             ),
             'FindSegment': grpc.unary_unary_rpc_method_handler(
                     servicer.FindSegment,
@@ -277,6 +295,33 @@ class SegmentService(object):
             '/twinledger.v1.SegmentService/FindBlindRules',
             twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesRequest.SerializeToString,
             twinledger_dot_v1_dot_write__terms__pb2.FindBlindRulesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FindOpenLegs(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.SegmentService/FindOpenLegs',
+            twinledger_dot_v1_dot_write__terms__pb2.FindOpenLegsRequest.SerializeToString,
+            twinledger_dot_v1_dot_write__terms__pb2.FindOpenLegsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -36,6 +36,14 @@ class SegmentServiceStub:
     ]
     """The rules that would read a private series after some operations."""
 
+    FindOpenLegs: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.write_terms_pb2.FindOpenLegsRequest,
+        twinledger.v1.write_terms_pb2.FindOpenLegsResponse,
+    ]
+    """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
+    it sends late samples into a leg.
+    """
+
     FindSegment: grpc.UnaryUnaryMultiCallable[
         twinledger.v1.write_terms_pb2.FindSegmentRequest,
         twinledger.v1.write_terms_pb2.FindSegmentResponse,
@@ -106,6 +114,14 @@ class SegmentServiceAsyncStub:
         twinledger.v1.write_terms_pb2.FindBlindRulesResponse,
     ]
     """The rules that would read a private series after some operations."""
+
+    FindOpenLegs: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.write_terms_pb2.FindOpenLegsRequest,
+        twinledger.v1.write_terms_pb2.FindOpenLegsResponse,
+    ]
+    """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
+    it sends late samples into a leg.
+    """
 
     FindSegment: grpc.aio.UnaryUnaryMultiCallable[
         twinledger.v1.write_terms_pb2.FindSegmentRequest,
@@ -181,6 +197,16 @@ class SegmentServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.write_terms_pb2.FindBlindRulesResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindBlindRulesResponse]]:
         """The rules that would read a private series after some operations."""
+
+    @abc.abstractmethod
+    def FindOpenLegs(
+        self,
+        request: twinledger.v1.write_terms_pb2.FindOpenLegsRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.write_terms_pb2.FindOpenLegsResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindOpenLegsResponse]]:
+        """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
+        it sends late samples into a leg.
+        """
 
     @abc.abstractmethod
     def FindSegment(

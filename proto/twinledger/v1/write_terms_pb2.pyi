@@ -398,3 +398,97 @@ class FindSegmentResponse(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["is_committed", b"is_committed"]) -> None: ...
 
 global___FindSegmentResponse = FindSegmentResponse
+
+@typing.final
+class FindOpenLegsRequest(google.protobuf.message.Message):
+    """Asks whether late samples would reach the giver of a twin's first hand-over, though an earlier owner
+    had the twin at their time.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    LEGS_FIELD_NUMBER: builtins.int
+    @property
+    def legs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___AskedLeg]:
+        """At most 2,000."""
+
+    def __init__(
+        self,
+        *,
+        legs: collections.abc.Iterable[global___AskedLeg] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["legs", b"legs"]) -> None: ...
+
+global___FindOpenLegsRequest = FindOpenLegsRequest
+
+@typing.final
+class AskedLeg(google.protobuf.message.Message):
+    """A binding that is to get samples."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
+    BINDING_FIELD_NUMBER: builtins.int
+    EARLIEST_US_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    series: builtins.str
+    """The series."""
+    binding: builtins.int
+    """The binding's number."""
+    earliest_us: builtins.int
+    """The earliest time of those samples; microseconds since 1970."""
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        series: builtins.str = ...,
+        binding: builtins.int = ...,
+        earliest_us: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["binding", b"binding", "earliest_us", b"earliest_us", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+
+global___AskedLeg = AskedLeg
+
+@typing.final
+class FindOpenLegsResponse(google.protobuf.message.Message):
+    """The answer, which includes all that was acknowledged before the call."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    LEGS_FIELD_NUMBER: builtins.int
+    @property
+    def legs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___OpenLeg]:
+        """One for each of the first legs of the request, and at least one. Ask again for the rest."""
+
+    def __init__(
+        self,
+        *,
+        legs: collections.abc.Iterable[global___OpenLeg] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["legs", b"legs"]) -> None: ...
+
+global___FindOpenLegsResponse = FindOpenLegsResponse
+
+@typing.final
+class OpenLeg(google.protobuf.message.Message):
+    """The samples that must not go into a binding."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    BEFORE_US_FIELD_NUMBER: builtins.int
+    IS_CERTAIN_FIELD_NUMBER: builtins.int
+    before_us: builtins.int
+    """Those before this time. For a caller that gets no terms of the binding, that is all."""
+    is_certain: builtins.bool
+    """Whether the giver bought the twin then. False: the node's receipts do not tell."""
+    def __init__(
+        self,
+        *,
+        before_us: builtins.int = ...,
+        is_certain: builtins.bool = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["before_us", b"before_us", "is_certain", b"is_certain"]) -> None: ...
+
+global___OpenLeg = OpenLeg

@@ -160,10 +160,13 @@ class Twin:
     def custodian(self):
         return self.legs[-1][1]
 
-    @property
-    def is_first_leg_shared(self):
-        """Whether a former owner would get another's time. Then a new series refuses CUSTODIAN."""
-        return bool(self.first_giver) and self.legs[self.first_giver][1] != self.owner
+    def refuses(self, series, time_us, *, is_pruned):
+        """Whether a sample would, or might, give a former owner the time of an earlier one."""
+        period = series.period_at(time_us)
+        if self.first_giver is None or not period or period.carrier in (None, period.owner):
+            return False
+        (bought_us, _), (handed_us, _) = self.legs[self.first_giver : self.first_giver + 2]
+        return time_us < handed_us and (is_pruned or (self.first_giver and time_us < bought_us))
 
     def shares(self, from_us, to_us):
         """Yields each custodian with its part of a span, if it has one."""

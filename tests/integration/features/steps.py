@@ -125,8 +125,6 @@ class Steps:
         (twin, name, series), options = case, {}
         if not series.current and twin.owner in self._defaults:
             named = self._defaults[twin.owner]
-            if CUSTODIAN in named and twin.is_first_leg_shared and not series.periods:
-                return None
             options = {"readers": _subjects({twin.owner, *named})} if twin.is_restricted else {}
             twin.name_readers(series, named, self.now_us)
         elif not series.current:
@@ -159,7 +157,7 @@ class Steps:
     def _readers(self, twin):
         other = self._other(twin.owner)
         choices = [{other}, {other, self._other(twin.owner, other)}]
-        if all(self._is_member(member) for _, member in twin.legs) and not twin.is_first_leg_shared:
+        if all(self._is_member(member) for _, member in twin.legs):
             choices += [{CUSTODIAN}, {CUSTODIAN}, {CUSTODIAN, other}]
         return self.chance.choice(choices)
 
@@ -167,6 +165,7 @@ class Steps:
         series = twin.series[name]
         first_us = max(from_us + -from_us % GRID_US, self.start_us + 9 * HOUR_US)
         free = sorted({*range(first_us, to_us, GRID_US)} - {it.time_us for it in series.samples})
+        free = [it for it in free if not twin.refuses(series, it, is_pruned=self.is_pruned)]
         if not free:
             return None
         size = min(self.chance.randint(3, 10), len(free))

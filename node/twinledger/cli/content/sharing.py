@@ -193,7 +193,7 @@ def _binding_notes(transactions: list[list[Operation]]) -> list[str]:
     binds = [each.bind_series for each in chain(*transactions) if each.HasField("bind_series")]
     return [
         f"New samples of {', '.join(each.series)} are for {audience(each.readers, each.keep_days)}."
-        " Earlier ones keep their readers and their retention."
+        " Those recorded so far keep their readers and their retention."
         for each in binds
     ]
 

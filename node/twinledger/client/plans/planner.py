@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from twinledger.client.plans import doubts, labels
     from twinledger.client.plans import forms as forms_module
     from twinledger.client.plans import time_checks as time_checks_module
-    from twinledger.client.plans.consequences import blind_rules, first_leg
+    from twinledger.client.plans.consequences import blind_rules
     from twinledger.client.plans.consequences import lookout as lookout_module
     from twinledger.client.plans.rehearsing import history_guard
 else:
@@ -45,7 +45,6 @@ else:
     lookout_module = deferred("twinledger.client.plans.consequences.lookout")
     history_guard = deferred("twinledger.client.plans.rehearsing.history_guard")
     blind_rules = deferred("twinledger.client.plans.consequences.blind_rules")
-    first_leg = deferred("twinledger.client.plans.consequences.first_leg")
     labels = deferred("twinledger.client.plans.labels")
     doubts = deferred("twinledger.client.plans.doubts")
 
@@ -140,7 +139,7 @@ class Planner:
                     error := await self.history.refusal([plan.operations], seconds, member)
                 ):
                     plan = stopped(plan, error)
-                plan = await self.with_series_checks(plan, seconds)
+                plan = await self.with_blind_rules(plan, seconds)
         except BaseException:
             self.forget(meant)
             raise
@@ -148,21 +147,13 @@ class Planner:
             self.forms.forget(meant)
         return replace(plan, findings=(*plan.findings, *findings)) if findings else plan
 
-    async def with_series_checks(
-        self, plan: WritePlan, seconds: float | None, *, is_built: bool = False
-    ) -> WritePlan:
-        """Stops a plan after which a rule would read a private series, unless that is confirmed.
-
-        It also stops one that gives a former owner the samples of another, unless it `is_built`.
-        """
+    async def with_blind_rules(self, plan: WritePlan, seconds: float | None) -> WritePlan:
+        """Stops a plan after which a rule would read a private series, unless that is confirmed."""
         if _BLINDING.isdisjoint([each.WhichOneof("kind") for each in plan.operations]):
             return plan
         findings, error = await blind_rules.examine(self._session, plan.operations, seconds)
-        of_legs, errors = await first_leg.examine(
-            self._session, plan.operations, refuses=not is_built
-        )
-        plan = replace(plan, findings=(*plan.findings, *findings, *of_legs))
-        return stopped(plan, it) if (it := next(iter(errors.values()), error)) else plan
+        plan = replace(plan, findings=(*plan.findings, *findings))
+        return stopped(plan, error) if error else plan
 
     async def screened(self, plan: WritePlan, seconds: float | None) -> WritePlan:
         """Stops a plan with a plain value for a private path. Sending finds that in any case."""
@@ -268,7 +259,7 @@ class Planner:
             )
         if self._session.has_protocol_3:
             async with best_effort(self._session, seconds):
-                plan = await self.with_series_checks(WritePlan((*every,)), seconds, is_built=True)
+                plan = await self.with_blind_rules(WritePlan((*every,)), seconds)
                 findings += [Finding(each.code, each) for each in plan.findings]
         return findings + await self.of_values(every, seconds)
 

@@ -1,6 +1,6 @@
 """Reads custody from the state's records. A verifying client proves them."""
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from twinledger.client.reading.verified_access import state_unless_denied
@@ -42,36 +42,23 @@ async def read_custody(reads: Reads, twin_id: str, limit: int = 0, before: int =
 
 async def custodians(reads: Reads, twin_ids: Sequence[str]) -> dict[str, CustodyRecord | None]:
     """Returns each twin's record, also for one that was never handed over; None if it is hidden."""
-    holders: dict[str, CustodyRecord | None] = dict.fromkeys(twin_ids)
-    async for twin, raw in _with_records(reads, twin_ids, custody_key):
-        unmoved = CustodyRecord(twin.owner, 0, "", 0)
-        holders[twin.twin_id] = CustodyRecord.decode(raw) if raw else unmoved
-    return holders
-
-
-async def first_entries(
-    reads: Reads, twin_ids: Sequence[str]
-) -> dict[str, tuple[str, CustodyEntry | None]]:
-    """Returns the owner and any first entry of each readable twin."""
-    return {
-        twin.twin_id: (twin.owner, CustodyEntry.decode(raw) if raw else None)
-        async for twin, raw in _with_records(reads, twin_ids, lambda it: entry_key(it, 1))
-    }
-
-
-async def _with_records(
-    reads: Reads, twin_ids: Sequence[str], key_of: Callable[[TwinId], bytes]
-) -> AsyncIterator[tuple[TwinRecord, bytes | None]]:
-    """Yields each readable twin with one more record of the same height."""
+    holders: dict[str, CustodyRecord | None] = {}
     for start in range(0, len(twin_ids), _TWINS_AT_ONCE):
         group = [*map(TwinId, twin_ids[start : start + _TWINS_AT_ONCE])]
-        records = await _records(reads, [key(it) for it in group for key in (twin_key, key_of)])
+        records = await _records(
+            reads, [key(it) for it in group for key in (twin_key, custody_key)]
+        )
         for twin_id in group:
-            if raw := records.get(twin_key(twin_id)):
-                yield TwinRecord.decode(twin_id, raw), records.get(key_of(twin_id))
-            elif group[1:]:
-                async for each in _with_records(reads, [twin_id], key_of):
-                    yield each
+            raw_twin, raw = records.get(twin_key(twin_id)), records.get(custody_key(twin_id))
+            if not raw_twin:
+                holders |= await custodians(reads, [twin_id]) if group[1:] else {twin_id: None}
+            elif raw:
+                holders[twin_id] = CustodyRecord.decode(raw)
+            else:
+                holders[twin_id] = CustodyRecord(
+                    TwinRecord.decode(twin_id, raw_twin).owner, 0, "", 0
+                )
+    return holders
 
 
 async def _records(reads: Reads, keys: Sequence[bytes]) -> dict[bytes, bytes | None]:

@@ -61,6 +61,11 @@ class Binding(NamedTuple):
         """Its readers as they were named."""
         return self.named or self.readers
 
+    @property
+    def custodians(self) -> list[str]:
+        """The readers that it has only because they had the twin."""
+        return [it for it in self.readers if self.named and it not in self.named]
+
     @classmethod
     def of(cls, number: int, it: pb.BindingWriteTerms) -> "Binding":
         """Converts the message."""
@@ -83,6 +88,8 @@ class SeriesTerms:
     has_public: bool
     resembles: str
     gone_us: tuple[int, ...]
+    past_legs: tuple[Binding, ...] = ()
+    """The ended bindings that take late samples for a custodian other than their owner."""
 
     @property
     def latest(self) -> Binding | None:
@@ -117,7 +124,9 @@ def _series_terms(name: str, raw: bytes) -> SeriesTerms:
     bindings = tuple(Binding.of(*each) for each in enumerate(it.bindings))
     following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
     standing = it.manages, it.restricted, it.has_public, it.resembles, tuple(it.gone_us)
-    return SeriesTerms(name, it.is_private, it.number, bindings, following, *standing)
+    ended = (each for each in bindings if each.to_us < CALENDAR_END_US)
+    legs = tuple(each for each in ended if each.custodians and not (each.closed or each.refusal))
+    return SeriesTerms(name, it.is_private, it.number, bindings, following, *standing, legs)
 
 
 @dataclass(slots=True)

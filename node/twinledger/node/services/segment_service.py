@@ -14,6 +14,7 @@ from twinledger.node.segments.reading.excerpts import read_excerpt
 from twinledger.node.segments.reading.latest import LatestSearch, RuledOut
 from twinledger.node.segments.reading.source import SeriesReads
 from twinledger.node.services.blind_rules import BlindRules
+from twinledger.node.services.open_legs import OpenLegs
 from twinledger.node.services.write_terms import WriteTerms, is_committed
 from twinledger.v1 import segment_service_pb2 as pb
 from twinledger.v1 import write_terms_pb2
@@ -76,6 +77,18 @@ class SegmentService:
         await self.holdings.fresh()
         return await self.holdings.check(
             caller.sender, lambda it: BlindRules(visibility_of(caller, it)).answer(request)
+        )
+
+    @rpc(Audience.PER_CALLER, TRANSACTIONS)
+    async def find_open_legs(
+        self, request: write_terms_pb2.FindOpenLegsRequest, caller: Caller
+    ) -> write_terms_pb2.FindOpenLegsResponse:
+        """Returns the times that some legs would give to the wrong former owner."""
+        await self.holdings.fresh()
+        caller.recheck()
+        asker = write_terms_pb2.GetWriteTermsRequest(), caller.record, caller.now_us()
+        return await self.holdings.check(
+            caller.sender, lambda it: OpenLegs(WriteTerms(it, *asker)).answer(request)
         )
 
     @rpc(Audience.PER_CALLER, CHUNK_BYTES + FIELDS)

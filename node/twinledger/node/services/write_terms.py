@@ -77,6 +77,17 @@ class WriteTerms:
             subjects=subjects_of(caller.identity, caller.role),
         )
 
+    def visible_binding(
+        self, twin_id: names.TwinId, series: str, number: int
+    ) -> SeriesBinding | None:
+        """Returns a binding by its number, if the caller gets its terms."""
+        twin = find_twin(self.state, twin_id)
+        record = find_private_series(self.state, twin_id, series)
+        if not (twin and record and number < len(record.bindings)):
+            return None
+        it = record.bindings[number]
+        return it if _Twin(self, twin).shows(it, series_leaf_key(series)) else None
+
     def _changed(self) -> list[int] | None:
         since, changed = self.request.since, []
         for name in self.request.collections:
@@ -159,6 +170,10 @@ class _Twin:
         decide, caller = self._guards_of(binding)[0].access.decide, self._asked.authors[0]
         return any(decide(caller, right, path).allowed for right in rights)
 
+    def shows(self, binding: SeriesBinding, path: str) -> bool:
+        """A buyer's gateway may name the readers of the seller's binding."""
+        return self._has_right(binding, path) or self._has_right(self._next, path)
+
     def _writes_for_seller(self, bindings: Sequence[SeriesBinding], path: str) -> bool:
         check_read(0)
         rights = Permission.WRITE, Permission.CORRECT
@@ -201,8 +216,7 @@ class _Twin:
             erased=it.erased,
             refusal=Code.ACCESS_DENIED,
         )
-        # A buyer's gateway may name the readers of the seller's binding.
-        if self._has_right(it, path) or self._has_right(self._next, path):
+        if self.shows(it, path):
             guards = self._guards_of(it)
             model, self._is_visible = guards[0].twin.model, True
             terms.owner, terms.refusal = it.owner, self._refusal(guards, path)

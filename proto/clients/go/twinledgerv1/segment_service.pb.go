@@ -1451,10 +1451,11 @@ const file_twinledger_v1_segment_service_proto_rawDesc = "" +
 	"\n" +
 	"min_height\x18\x03 \x01(\x04R\tminHeight\"T\n" +
 	"\x1bGetCollectionStatusResponse\x125\n" +
-	"\aholders\x18\x01 \x03(\v2\x1b.twinledger.v1.HolderAnswerR\aholders2\xa8\a\n" +
+	"\aholders\x18\x01 \x03(\v2\x1b.twinledger.v1.HolderAnswerR\aholders2\x81\b\n" +
 	"\x0eSegmentService\x12Z\n" +
 	"\rGetWriteTerms\x12#.twinledger.v1.GetWriteTermsRequest\x1a$.twinledger.v1.GetWriteTermsResponse\x12]\n" +
-	"\x0eFindBlindRules\x12$.twinledger.v1.FindBlindRulesRequest\x1a%.twinledger.v1.FindBlindRulesResponse\x12T\n" +
+	"\x0eFindBlindRules\x12$.twinledger.v1.FindBlindRulesRequest\x1a%.twinledger.v1.FindBlindRulesResponse\x12W\n" +
+	"\fFindOpenLegs\x12\".twinledger.v1.FindOpenLegsRequest\x1a#.twinledger.v1.FindOpenLegsResponse\x12T\n" +
 	"\vFindSegment\x12!.twinledger.v1.FindSegmentRequest\x1a\".twinledger.v1.FindSegmentResponse\x12[\n" +
 	"\fStageSegment\x12\".twinledger.v1.StageSegmentRequest\x1a#.twinledger.v1.StageSegmentResponse(\x010\x01\x12W\n" +
 	"\fListSegments\x12\".twinledger.v1.ListSegmentsRequest\x1a#.twinledger.v1.ListSegmentsResponse\x12V\n" +
@@ -1503,10 +1504,12 @@ var file_twinledger_v1_segment_service_proto_goTypes = []any{
 	(*HolderAnswer)(nil),                // 21: twinledger.v1.HolderAnswer
 	(*GetWriteTermsRequest)(nil),        // 22: twinledger.v1.GetWriteTermsRequest
 	(*FindBlindRulesRequest)(nil),       // 23: twinledger.v1.FindBlindRulesRequest
-	(*FindSegmentRequest)(nil),          // 24: twinledger.v1.FindSegmentRequest
-	(*GetWriteTermsResponse)(nil),       // 25: twinledger.v1.GetWriteTermsResponse
-	(*FindBlindRulesResponse)(nil),      // 26: twinledger.v1.FindBlindRulesResponse
-	(*FindSegmentResponse)(nil),         // 27: twinledger.v1.FindSegmentResponse
+	(*FindOpenLegsRequest)(nil),         // 24: twinledger.v1.FindOpenLegsRequest
+	(*FindSegmentRequest)(nil),          // 25: twinledger.v1.FindSegmentRequest
+	(*GetWriteTermsResponse)(nil),       // 26: twinledger.v1.GetWriteTermsResponse
+	(*FindBlindRulesResponse)(nil),      // 27: twinledger.v1.FindBlindRulesResponse
+	(*FindOpenLegsResponse)(nil),        // 28: twinledger.v1.FindOpenLegsResponse
+	(*FindSegmentResponse)(nil),         // 29: twinledger.v1.FindSegmentResponse
 }
 var file_twinledger_v1_segment_service_proto_depIdxs = []int32{
 	19, // 0: twinledger.v1.ReadExcerptRequest.segment:type_name -> twinledger.v1.CommitSegment
@@ -1521,26 +1524,28 @@ var file_twinledger_v1_segment_service_proto_depIdxs = []int32{
 	21, // 9: twinledger.v1.GetCollectionStatusResponse.holders:type_name -> twinledger.v1.HolderAnswer
 	22, // 10: twinledger.v1.SegmentService.GetWriteTerms:input_type -> twinledger.v1.GetWriteTermsRequest
 	23, // 11: twinledger.v1.SegmentService.FindBlindRules:input_type -> twinledger.v1.FindBlindRulesRequest
-	24, // 12: twinledger.v1.SegmentService.FindSegment:input_type -> twinledger.v1.FindSegmentRequest
-	9,  // 13: twinledger.v1.SegmentService.StageSegment:input_type -> twinledger.v1.StageSegmentRequest
-	11, // 14: twinledger.v1.SegmentService.ListSegments:input_type -> twinledger.v1.ListSegmentsRequest
-	13, // 15: twinledger.v1.SegmentService.ReadSegment:input_type -> twinledger.v1.ReadSegmentRequest
-	0,  // 16: twinledger.v1.SegmentService.ReadExcerpt:input_type -> twinledger.v1.ReadExcerptRequest
-	4,  // 17: twinledger.v1.SegmentService.FindLatest:input_type -> twinledger.v1.FindLatestRequest
-	15, // 18: twinledger.v1.SegmentService.ConfirmErasures:input_type -> twinledger.v1.ConfirmErasuresRequest
-	17, // 19: twinledger.v1.SegmentService.GetCollectionStatus:input_type -> twinledger.v1.GetCollectionStatusRequest
-	25, // 20: twinledger.v1.SegmentService.GetWriteTerms:output_type -> twinledger.v1.GetWriteTermsResponse
-	26, // 21: twinledger.v1.SegmentService.FindBlindRules:output_type -> twinledger.v1.FindBlindRulesResponse
-	27, // 22: twinledger.v1.SegmentService.FindSegment:output_type -> twinledger.v1.FindSegmentResponse
-	10, // 23: twinledger.v1.SegmentService.StageSegment:output_type -> twinledger.v1.StageSegmentResponse
-	12, // 24: twinledger.v1.SegmentService.ListSegments:output_type -> twinledger.v1.ListSegmentsResponse
-	14, // 25: twinledger.v1.SegmentService.ReadSegment:output_type -> twinledger.v1.ReadSegmentResponse
-	3,  // 26: twinledger.v1.SegmentService.ReadExcerpt:output_type -> twinledger.v1.ReadExcerptResponse
-	7,  // 27: twinledger.v1.SegmentService.FindLatest:output_type -> twinledger.v1.FindLatestResponse
-	16, // 28: twinledger.v1.SegmentService.ConfirmErasures:output_type -> twinledger.v1.ConfirmErasuresResponse
-	18, // 29: twinledger.v1.SegmentService.GetCollectionStatus:output_type -> twinledger.v1.GetCollectionStatusResponse
-	20, // [20:30] is the sub-list for method output_type
-	10, // [10:20] is the sub-list for method input_type
+	24, // 12: twinledger.v1.SegmentService.FindOpenLegs:input_type -> twinledger.v1.FindOpenLegsRequest
+	25, // 13: twinledger.v1.SegmentService.FindSegment:input_type -> twinledger.v1.FindSegmentRequest
+	9,  // 14: twinledger.v1.SegmentService.StageSegment:input_type -> twinledger.v1.StageSegmentRequest
+	11, // 15: twinledger.v1.SegmentService.ListSegments:input_type -> twinledger.v1.ListSegmentsRequest
+	13, // 16: twinledger.v1.SegmentService.ReadSegment:input_type -> twinledger.v1.ReadSegmentRequest
+	0,  // 17: twinledger.v1.SegmentService.ReadExcerpt:input_type -> twinledger.v1.ReadExcerptRequest
+	4,  // 18: twinledger.v1.SegmentService.FindLatest:input_type -> twinledger.v1.FindLatestRequest
+	15, // 19: twinledger.v1.SegmentService.ConfirmErasures:input_type -> twinledger.v1.ConfirmErasuresRequest
+	17, // 20: twinledger.v1.SegmentService.GetCollectionStatus:input_type -> twinledger.v1.GetCollectionStatusRequest
+	26, // 21: twinledger.v1.SegmentService.GetWriteTerms:output_type -> twinledger.v1.GetWriteTermsResponse
+	27, // 22: twinledger.v1.SegmentService.FindBlindRules:output_type -> twinledger.v1.FindBlindRulesResponse
+	28, // 23: twinledger.v1.SegmentService.FindOpenLegs:output_type -> twinledger.v1.FindOpenLegsResponse
+	29, // 24: twinledger.v1.SegmentService.FindSegment:output_type -> twinledger.v1.FindSegmentResponse
+	10, // 25: twinledger.v1.SegmentService.StageSegment:output_type -> twinledger.v1.StageSegmentResponse
+	12, // 26: twinledger.v1.SegmentService.ListSegments:output_type -> twinledger.v1.ListSegmentsResponse
+	14, // 27: twinledger.v1.SegmentService.ReadSegment:output_type -> twinledger.v1.ReadSegmentResponse
+	3,  // 28: twinledger.v1.SegmentService.ReadExcerpt:output_type -> twinledger.v1.ReadExcerptResponse
+	7,  // 29: twinledger.v1.SegmentService.FindLatest:output_type -> twinledger.v1.FindLatestResponse
+	16, // 30: twinledger.v1.SegmentService.ConfirmErasures:output_type -> twinledger.v1.ConfirmErasuresResponse
+	18, // 31: twinledger.v1.SegmentService.GetCollectionStatus:output_type -> twinledger.v1.GetCollectionStatusResponse
+	21, // [21:32] is the sub-list for method output_type
+	10, // [10:21] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name

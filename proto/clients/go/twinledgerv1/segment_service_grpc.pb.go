@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	SegmentService_GetWriteTerms_FullMethodName       = "/twinledger.v1.SegmentService/GetWriteTerms"
 	SegmentService_FindBlindRules_FullMethodName      = "/twinledger.v1.SegmentService/FindBlindRules"
+	SegmentService_FindOpenLegs_FullMethodName        = "/twinledger.v1.SegmentService/FindOpenLegs"
 	SegmentService_FindSegment_FullMethodName         = "/twinledger.v1.SegmentService/FindSegment"
 	SegmentService_StageSegment_FullMethodName        = "/twinledger.v1.SegmentService/StageSegment"
 	SegmentService_ListSegments_FullMethodName        = "/twinledger.v1.SegmentService/ListSegments"
@@ -44,6 +45,9 @@ type SegmentServiceClient interface {
 	GetWriteTerms(ctx context.Context, in *GetWriteTermsRequest, opts ...grpc.CallOption) (*GetWriteTermsResponse, error)
 	// The rules that would read a private series after some operations.
 	FindBlindRules(ctx context.Context, in *FindBlindRulesRequest, opts ...grpc.CallOption) (*FindBlindRulesResponse, error)
+	// The times that the reader `custodian` would give to the wrong former owner. A writer asks before
+	// it sends late samples into a leg.
+	FindOpenLegs(ctx context.Context, in *FindOpenLegsRequest, opts ...grpc.CallOption) (*FindOpenLegsResponse, error)
 	// Whether a transaction has added a segment. Once its block is pruned, only a holder can tell.
 	FindSegment(ctx context.Context, in *FindSegmentRequest, opts ...grpc.CallOption) (*FindSegmentResponse, error)
 	// Stores a segment or a seal at this node and another holder, before its transaction is sent. The
@@ -87,6 +91,16 @@ func (c *segmentServiceClient) FindBlindRules(ctx context.Context, in *FindBlind
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FindBlindRulesResponse)
 	err := c.cc.Invoke(ctx, SegmentService_FindBlindRules_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *segmentServiceClient) FindOpenLegs(ctx context.Context, in *FindOpenLegsRequest, opts ...grpc.CallOption) (*FindOpenLegsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindOpenLegsResponse)
+	err := c.cc.Invoke(ctx, SegmentService_FindOpenLegs_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -196,6 +210,9 @@ type SegmentServiceServer interface {
 	GetWriteTerms(context.Context, *GetWriteTermsRequest) (*GetWriteTermsResponse, error)
 	// The rules that would read a private series after some operations.
 	FindBlindRules(context.Context, *FindBlindRulesRequest) (*FindBlindRulesResponse, error)
+	// The times that the reader `custodian` would give to the wrong former owner. A writer asks before
+	// it sends late samples into a leg.
+	FindOpenLegs(context.Context, *FindOpenLegsRequest) (*FindOpenLegsResponse, error)
 	// Whether a transaction has added a segment. Once its block is pruned, only a holder can tell.
 	FindSegment(context.Context, *FindSegmentRequest) (*FindSegmentResponse, error)
 	// Stores a segment or a seal at this node and another holder, before its transaction is sent. The
@@ -230,6 +247,9 @@ func (UnimplementedSegmentServiceServer) GetWriteTerms(context.Context, *GetWrit
 }
 func (UnimplementedSegmentServiceServer) FindBlindRules(context.Context, *FindBlindRulesRequest) (*FindBlindRulesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindBlindRules not implemented")
+}
+func (UnimplementedSegmentServiceServer) FindOpenLegs(context.Context, *FindOpenLegsRequest) (*FindOpenLegsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindOpenLegs not implemented")
 }
 func (UnimplementedSegmentServiceServer) FindSegment(context.Context, *FindSegmentRequest) (*FindSegmentResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindSegment not implemented")
@@ -308,6 +328,24 @@ func _SegmentService_FindBlindRules_Handler(srv interface{}, ctx context.Context
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(SegmentServiceServer).FindBlindRules(ctx, req.(*FindBlindRulesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SegmentService_FindOpenLegs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindOpenLegsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SegmentServiceServer).FindOpenLegs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SegmentService_FindOpenLegs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SegmentServiceServer).FindOpenLegs(ctx, req.(*FindOpenLegsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -452,6 +490,10 @@ var SegmentService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FindBlindRules",
 			Handler:    _SegmentService_FindBlindRules_Handler,
+		},
+		{
+			MethodName: "FindOpenLegs",
+			Handler:    _SegmentService_FindOpenLegs_Handler,
 		},
 		{
 			MethodName: "FindSegment",

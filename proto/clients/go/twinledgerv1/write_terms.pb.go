@@ -874,6 +874,227 @@ func (x *FindSegmentResponse) GetIsCommitted() bool {
 	return false
 }
 
+// Asks whether late samples would reach the giver of a twin's first hand-over, though an earlier owner
+// had the twin at their time.
+type FindOpenLegsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 2,000.
+	Legs          []*AskedLeg `protobuf:"bytes,1,rep,name=legs,proto3" json:"legs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindOpenLegsRequest) Reset() {
+	*x = FindOpenLegsRequest{}
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindOpenLegsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindOpenLegsRequest) ProtoMessage() {}
+
+func (x *FindOpenLegsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindOpenLegsRequest.ProtoReflect.Descriptor instead.
+func (*FindOpenLegsRequest) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_write_terms_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *FindOpenLegsRequest) GetLegs() []*AskedLeg {
+	if x != nil {
+		return x.Legs
+	}
+	return nil
+}
+
+// A binding that is to get samples.
+type AskedLeg struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The twin.
+	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
+	// The series.
+	Series string `protobuf:"bytes,2,opt,name=series,proto3" json:"series,omitempty"`
+	// The binding's number.
+	Binding uint32 `protobuf:"varint,3,opt,name=binding,proto3" json:"binding,omitempty"`
+	// The earliest time of those samples; microseconds since 1970.
+	EarliestUs    int64 `protobuf:"varint,4,opt,name=earliest_us,json=earliestUs,proto3" json:"earliest_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskedLeg) Reset() {
+	*x = AskedLeg{}
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskedLeg) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskedLeg) ProtoMessage() {}
+
+func (x *AskedLeg) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskedLeg.ProtoReflect.Descriptor instead.
+func (*AskedLeg) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_write_terms_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *AskedLeg) GetTwinId() string {
+	if x != nil {
+		return x.TwinId
+	}
+	return ""
+}
+
+func (x *AskedLeg) GetSeries() string {
+	if x != nil {
+		return x.Series
+	}
+	return ""
+}
+
+func (x *AskedLeg) GetBinding() uint32 {
+	if x != nil {
+		return x.Binding
+	}
+	return 0
+}
+
+func (x *AskedLeg) GetEarliestUs() int64 {
+	if x != nil {
+		return x.EarliestUs
+	}
+	return 0
+}
+
+// The answer, which includes all that was acknowledged before the call.
+type FindOpenLegsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One for each of the first legs of the request, and at least one. Ask again for the rest.
+	Legs          []*OpenLeg `protobuf:"bytes,1,rep,name=legs,proto3" json:"legs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindOpenLegsResponse) Reset() {
+	*x = FindOpenLegsResponse{}
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindOpenLegsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindOpenLegsResponse) ProtoMessage() {}
+
+func (x *FindOpenLegsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindOpenLegsResponse.ProtoReflect.Descriptor instead.
+func (*FindOpenLegsResponse) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_write_terms_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *FindOpenLegsResponse) GetLegs() []*OpenLeg {
+	if x != nil {
+		return x.Legs
+	}
+	return nil
+}
+
+// The samples that must not go into a binding.
+type OpenLeg struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those before this time. For a caller that gets no terms of the binding, that is all.
+	BeforeUs int64 `protobuf:"varint,1,opt,name=before_us,json=beforeUs,proto3" json:"before_us,omitempty"`
+	// Whether the giver bought the twin then. False: the node's receipts do not tell.
+	IsCertain     bool `protobuf:"varint,2,opt,name=is_certain,json=isCertain,proto3" json:"is_certain,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenLeg) Reset() {
+	*x = OpenLeg{}
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenLeg) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenLeg) ProtoMessage() {}
+
+func (x *OpenLeg) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_write_terms_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenLeg.ProtoReflect.Descriptor instead.
+func (*OpenLeg) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_write_terms_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *OpenLeg) GetBeforeUs() int64 {
+	if x != nil {
+		return x.BeforeUs
+	}
+	return 0
+}
+
+func (x *OpenLeg) GetIsCertain() bool {
+	if x != nil {
+		return x.IsCertain
+	}
+	return false
+}
+
 var File_twinledger_v1_write_terms_proto protoreflect.FileDescriptor
 
 const file_twinledger_v1_write_terms_proto_rawDesc = "" +
@@ -951,7 +1172,21 @@ const file_twinledger_v1_write_terms_proto_rawDesc = "" +
 	"\x0etransaction_id\x18\x03 \x01(\fR\rtransactionId\x12!\n" +
 	"\fafter_height\x18\x04 \x01(\x04R\vafterHeight\"8\n" +
 	"\x13FindSegmentResponse\x12!\n" +
-	"\fis_committed\x18\x01 \x01(\bR\visCommittedB?B\x0fWriteTermsProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3"
+	"\fis_committed\x18\x01 \x01(\bR\visCommitted\"B\n" +
+	"\x13FindOpenLegsRequest\x12+\n" +
+	"\x04legs\x18\x01 \x03(\v2\x17.twinledger.v1.AskedLegR\x04legs\"v\n" +
+	"\bAskedLeg\x12\x17\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x16\n" +
+	"\x06series\x18\x02 \x01(\tR\x06series\x12\x18\n" +
+	"\abinding\x18\x03 \x01(\rR\abinding\x12\x1f\n" +
+	"\vearliest_us\x18\x04 \x01(\x03R\n" +
+	"earliestUs\"B\n" +
+	"\x14FindOpenLegsResponse\x12*\n" +
+	"\x04legs\x18\x01 \x03(\v2\x16.twinledger.v1.OpenLegR\x04legs\"E\n" +
+	"\aOpenLeg\x12\x1b\n" +
+	"\tbefore_us\x18\x01 \x01(\x03R\bbeforeUs\x12\x1d\n" +
+	"\n" +
+	"is_certain\x18\x02 \x01(\bR\tisCertainB?B\x0fWriteTermsProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3"
 
 var (
 	file_twinledger_v1_write_terms_proto_rawDescOnce sync.Once
@@ -965,7 +1200,7 @@ func file_twinledger_v1_write_terms_proto_rawDescGZIP() []byte {
 	return file_twinledger_v1_write_terms_proto_rawDescData
 }
 
-var file_twinledger_v1_write_terms_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_twinledger_v1_write_terms_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_twinledger_v1_write_terms_proto_goTypes = []any{
 	(*NamedSeries)(nil),            // 0: twinledger.v1.NamedSeries
 	(*GetWriteTermsRequest)(nil),   // 1: twinledger.v1.GetWriteTermsRequest
@@ -978,19 +1213,25 @@ var file_twinledger_v1_write_terms_proto_goTypes = []any{
 	(*BlindRule)(nil),              // 8: twinledger.v1.BlindRule
 	(*FindSegmentRequest)(nil),     // 9: twinledger.v1.FindSegmentRequest
 	(*FindSegmentResponse)(nil),    // 10: twinledger.v1.FindSegmentResponse
+	(*FindOpenLegsRequest)(nil),    // 11: twinledger.v1.FindOpenLegsRequest
+	(*AskedLeg)(nil),               // 12: twinledger.v1.AskedLeg
+	(*FindOpenLegsResponse)(nil),   // 13: twinledger.v1.FindOpenLegsResponse
+	(*OpenLeg)(nil),                // 14: twinledger.v1.OpenLeg
 }
 var file_twinledger_v1_write_terms_proto_depIdxs = []int32{
-	0, // 0: twinledger.v1.GetWriteTermsRequest.twins:type_name -> twinledger.v1.NamedSeries
-	3, // 1: twinledger.v1.GetWriteTermsResponse.twins:type_name -> twinledger.v1.TwinWriteTerms
-	4, // 2: twinledger.v1.TwinWriteTerms.series:type_name -> twinledger.v1.SeriesWriteTerms
-	5, // 3: twinledger.v1.SeriesWriteTerms.bindings:type_name -> twinledger.v1.BindingWriteTerms
-	5, // 4: twinledger.v1.SeriesWriteTerms.next:type_name -> twinledger.v1.BindingWriteTerms
-	8, // 5: twinledger.v1.FindBlindRulesResponse.rules:type_name -> twinledger.v1.BlindRule
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	0,  // 0: twinledger.v1.GetWriteTermsRequest.twins:type_name -> twinledger.v1.NamedSeries
+	3,  // 1: twinledger.v1.GetWriteTermsResponse.twins:type_name -> twinledger.v1.TwinWriteTerms
+	4,  // 2: twinledger.v1.TwinWriteTerms.series:type_name -> twinledger.v1.SeriesWriteTerms
+	5,  // 3: twinledger.v1.SeriesWriteTerms.bindings:type_name -> twinledger.v1.BindingWriteTerms
+	5,  // 4: twinledger.v1.SeriesWriteTerms.next:type_name -> twinledger.v1.BindingWriteTerms
+	8,  // 5: twinledger.v1.FindBlindRulesResponse.rules:type_name -> twinledger.v1.BlindRule
+	12, // 6: twinledger.v1.FindOpenLegsRequest.legs:type_name -> twinledger.v1.AskedLeg
+	14, // 7: twinledger.v1.FindOpenLegsResponse.legs:type_name -> twinledger.v1.OpenLeg
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_write_terms_proto_init() }
@@ -1004,7 +1245,7 @@ func file_twinledger_v1_write_terms_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_write_terms_proto_rawDesc), len(file_twinledger_v1_write_terms_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,17 +1,19 @@
 """Writers and readers of a series for `custodian`, while the clinic's bed changes hands."""
 
 import asyncio
+from contextlib import nullcontext
 from datetime import timedelta
-from warnings import catch_warnings
 
 import pytest
 
 from tests.integration.segments.writing.looking import refused, values
-from twinledger.client import Code, LedgerWarning, Permission, connect
+from twinledger.client import Code, LedgerError, Permission, connect
 from twinledger.client import operations as op
-from twinledger.client.plans.consequences import first_leg
 from twinledger.client.private_series.transport import SegmentTransport
 from twinledger.connectors import Outbox, Reading
+from twinledger.node.services import open_legs
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.v1.write_terms_pb2 import AskedLeg, FindOpenLegsRequest
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -55,68 +57,129 @@ def sell(site, twin, seller, buyer):
     site.client(seller).access.transfer(twin, buyer, authors=admins(site, seller, buyer))
 
 
-@pytest.fixture(params=["share", "record"])
-def bind(request, site, twin, ago):
-    def for_custodian(member, series):
-        owner = site.client(member)
-        if request.param == "share":
-            owner.content.share(twin, series, ["custodian"], make_private=True)
-        else:
-            owner.twins.record(twin, {series: [(ago(0), 1)]}, readers=["custodian"])
+@pytest.fixture
+def moment(site):
+    """Returns a time that lies between the blocks so far and the next."""
 
-    return for_custodian
+    def between():
+        site.advance(timedelta(seconds=2))
+        return site.now - timedelta(seconds=1)
+
+    return between
 
 
-def test_no_former_owner_gets_the_time_of_an_earlier_one_as_its_leg(site, twin, ago, bind):
+@pytest.fixture
+def trip(site, twin, moment):
+    """A sample for each owner. The insurer buys the twin, hands it over first, and sells it."""
+    times = [moment()]
     sell(site, twin, "clinic", "insurer")
+    times.append(moment())
     hand(site, twin, "insurer", "maker", None)
-    bind("insurer", "heat")
     sell(site, twin, "insurer", "maker")
-    with refused(Code.BAD_READERS):
-        bind("maker", "pulse")
+    return [*zip([*times, moment()], (1, 2, 3), strict=True)]
+
+
+def for_custodian(twin):
+    return op.bind_series(twin, ["pulse"], ["member:maker", "custodian"])
+
+
+@pytest.mark.parametrize("way", ["record", "share", "signed"])
+def test_no_former_owner_gets_the_time_of_an_earlier_one_as_its_leg(site, twin, trip, way):
     owner = site.client("maker")
-    owner.content.share(twin, "pulse", make_private=True)
-    owner.content.share(twin, "pulse", ["custodian"])
-    owner.twins.record(twin, {"pulse": [(ago(6), 6)]})
-    assert values(owner, twin) == [6]
+    if way == "share":
+        owner.content.share(twin, "pulse", ["custodian"], make_private=True)
+    elif way == "signed":
+        owner.send(owner.sign(for_custodian(twin)))
+    with pytest.raises(LedgerError, match=r"BAD_READERS.*another member owned") as caught:
+        owner.twins.record(twin, {"pulse": trip}, readers=["custodian"])
+    assert f"twin unshare {twin} pulse member:insurer`" in caught.value.next_step
+    owner.twins.record(twin, {"pulse": trip[1:]})
+    assert values(site.client("insurer"), twin) == [2]
+    owner.content.unshare(twin, "pulse", ["member:insurer"])
+    owner.twins.record(twin, {"pulse": trip[:1]})
+    assert sorted(values(owner, twin)) == [1, 2, 3]
     with refused(Code.SERIES_IS_PRIVATE):
         site.client("insurer").twins.samples(twin, "pulse")
 
 
-@pytest.mark.parametrize("is_handed", [True, False], ids=["before", "in the same transaction"])
-def test_a_sale_in_the_transaction_of_such_a_binding_is_refused_too(site, twin, is_handed):
-    sell(site, twin, "clinic", "insurer")
-    if is_handed:
-        hand(site, twin, "insurer", "maker", None)
-    operations = [op.hand_over(twin, "insurer", "maker")] * (not is_handed)
-    binding = op.bind_series(twin, ["pulse"], ["member:maker", "custodian"])
-    operations += [op.transfer_twin(twin, "maker"), binding]
-    with refused(Code.BAD_READERS):
-        site.client("insurer").submit(*operations, authors=admins(site, "insurer", "maker"))
-
-
-def test_a_signed_binding_that_gives_a_former_owner_too_much_says_what_to_do(site, twin):
-    sell(site, twin, "clinic", "insurer")
-    hand(site, twin, "insurer", "maker", None)
-    sell(site, twin, "insurer", "maker")
-    owner = site.client("maker")
-    with pytest.warns(LedgerWarning, match="an earlier owner. So unshare member:insurer"):
-        owner.send(owner.sign(op.bind_series(twin, ["pulse"], ["member:maker", "custodian"])))
-
-
-def test_a_first_owner_gets_its_leg_from_a_buyer_who_is_warned_only_in_doubt(
-    site, twin, ago, bind, monkeypatch
+def test_an_outbox_that_may_not_read_the_twin_sets_only_such_readings_aside(
+    site, twin, trip, tmp_path
 ):
-    hand(site, twin, "clinic", "maker", ago(5))
+    site.client("maker").access.grant(twin, "member:clinic", [Permission.WRITE], path="telemetry")
+    site.client("maker").submit(for_custodian(twin))
+    gateway = "clinic/gateway"
+    with refused(Code.TWIN_NOT_FOUND):
+        site.client(gateway).twins.get(twin)
+
+    async def send():
+        who = {"profile": site.profile_file(gateway), "identity": site.identity(gateway)}
+        async with Outbox(tmp_path / "outbox", **who, copies=1) as outbox:
+            await outbox.put([Reading(twin, "pulse", *each) for each in trip])
+            await outbox.flush()
+            return outbox.status().rejected
+
+    assert asyncio.run(send()) == 1
+    assert [values(site.client(it), twin) for it in ("maker", "insurer")] == [[2, 3], [2]]
+
+
+def test_a_caller_without_a_right_learns_nothing_of_a_twins_sales(site, twin, trip):
+    site.client("maker").submit(for_custodian(twin))
+    legs = [AskedLeg(twin_id=each, series="pulse") for each in (twin, "absent")]
+
+    async def ask():
+        async with site.connect("clinic/gateway") as ledger:
+            node = ledger._session.nodes.first()
+            return await node.segments.FindOpenLegs(FindOpenLegsRequest(legs=legs))
+
+    hidden, absent = asyncio.run(ask()).legs
+    assert hidden == absent
+
+
+@pytest.mark.parametrize("is_first_owner", [True, False], ids=["first owner", "buyer"])
+@pytest.mark.parametrize("how", ["apart", "together", "keeping it"])
+def test_only_a_first_owner_gets_all_time_before_its_hand_over(
+    site, twin, ago, how, is_first_owner
+):
+    giver, samples = "clinic" if is_first_owner else "insurer", {"pulse": [(ago(6), 6)]}
+    if not is_first_owner:
+        sell(site, twin, "clinic", giver)
+    handing = [op.hand_over(twin, giver, "maker")] * (how != "keeping it")
+    operations = [*handing, op.transfer_twin(twin, "maker", keep_custody=not handing)]
+    for each in [operations] if how == "together" else zip(operations):
+        site.client(giver).submit(*each, authors=admins(site, giver, "maker"))
+    with nullcontext() if is_first_owner else refused(Code.BAD_READERS):
+        site.client("maker").twins.record(twin, samples, readers=["custodian"])
+    assert values(site.client(giver), twin) == [6] * is_first_owner
+
+
+@pytest.mark.parametrize("cause", ["long", "pruned"])
+def test_in_doubt_only_the_samples_from_before_the_first_hand_over_are_refused(
+    site, twin, ago, monkeypatch, cause
+):
+    hand(site, twin, "clinic", "insurer", ago(5))
+    hand(site, twin, "insurer", "maker", ago(3))
     sell(site, twin, "clinic", "maker")
-    with catch_warnings(record=True, action="always") as caught:
-        bind("maker", "pulse")
-        monkeypatch.setattr(first_leg, "_UPDATES_MAX", 1)
-        bind("maker", "heat")
-    [warning] = (str(it.message) for it in caught if "earlier owner" in str(it.message))
-    assert f"gives clinic all samples of {twin} (heat)" in warning
-    site.client("maker").twins.record(twin, {"pulse": [(ago(6), 6)]})
-    assert values(site.client("clinic"), twin) == [6]
+    if cause == "long":
+        monkeypatch.setattr(open_legs, "_WORK_MAX", 1)
+    else:
+        monkeypatch.setattr(ChainReader, "receipts_from", site.client().twins.get(twin).height - 2)
+    owner = site.client("maker")
+    owner.twins.record(twin, {"pulse": [(ago(4), 4), (ago(2), 2)]}, readers=["custodian"])
+    with pytest.raises(LedgerError, match=r"BAD_READERS.*member:clinic .* cannot tell"):
+        owner.twins.record(twin, {"pulse": [(ago(6), 6)]})
+    assert legs(site, twin) == [[], [4], [4, 2]]
+
+
+def test_many_twins_in_one_flush_leave_none_in_doubt(site, new_twin, ago, monkeypatch):
+    twins = [new_twin() for _ in range(3)]
+    for each in twins:
+        hand(site, each, "clinic", "maker", ago(5))
+        sell(site, each, "clinic", "maker")
+    monkeypatch.setattr(open_legs, "_WORK_MAX", 20)
+    with site.client("maker").twins.batcher(readers=["custodian"]) as batcher:
+        for each in twins:
+            batcher.add(each, "pulse", 6, at=ago(6))
+    assert [values(site.client("clinic"), each) for each in twins] == [[6]] * 3
 
 
 def test_without_its_node_an_owner_is_told_that_other_legs_are_missing(site, clinic, twin, ago):

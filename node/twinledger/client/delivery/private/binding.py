@@ -6,11 +6,10 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.failures import Rejected
-from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import PER_BLOCK
 from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences import blind_rules, first_leg
+from twinledger.client.plans.consequences import blind_rules
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.packing import Cost, Room
@@ -74,7 +73,7 @@ class Binder:
     async def plan(
         self, operations: Iterable[Operation], new: Mapping[str, str] | None = None
     ) -> None:
-        """Queues operations, without the series that a rule would miss or a wrong member get.
+        """Queues operations, without the series that a rule would miss.
 
         `new` has the model of each twin that will be created first.
         """
@@ -84,9 +83,6 @@ class Binder:
             self.failures |= await blind_rules.of_bindings(
                 session, transaction, new or {}, self._seconds
             )
-            findings, errors = await first_leg.examine(session, transaction, new or ())
-            warn(findings, may_raise=False)
-            self.failures |= errors
             self._transactions.append(transaction)
 
     async def check_identities(self, named: Iterable[str] | None) -> None:

@@ -18,6 +18,7 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run, joined
+from twinledger.client.delivery.private import open_legs
 from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
 from twinledger.client.delivery.private.choosing import Chooser
 from twinledger.client.delivery.private.committing import ATTEMPTS_MAX, commit_parcels
@@ -103,6 +104,12 @@ class PrivateCourier:
     async def check(self, weight_max: int = WEIGHT_MAX) -> Sorter:
         """Turns `runs` into parcels and refusals, unless there are `binds`. It sends nothing."""
         models = {each: await self._writer.planner.models.get(each) for each in self.terms.models}
+        self.runs, barred = await open_legs.screened(
+            self._writer.session, self.terms, self.runs, self._seconds
+        )
+        if barred and self._is_strict:
+            raise barred[0].error
+        self.refused += barred
         sorter = Sorter(self.terms, self.chooser, models)
         sorter.add(self.runs)
         if sorter.refused and self._is_strict:

@@ -231,8 +231,8 @@ class Sorter:
             except LedgerError as error:
                 misfits[index] = next(iter(misfits.values()), error)
         if misfits:
-            self.refused.append(Refusal(_picked(run, [*misfits]), next(iter(misfits.values()))))
-            run = _picked(run, [each for each in range(len(values)) if each not in misfits])
+            self.refused.append(Refusal(picked(run, [*misfits]), next(iter(misfits.values()))))
+            run = picked(run, [each for each in range(len(values)) if each not in misfits])
         return key, run, stored, _weight(stored)
 
 
@@ -272,14 +272,15 @@ def _cut(run: Run, borders_us: list[int]) -> Iterator[Run]:
     else:
         end_of = [*map(end_us, times_us)].__getitem__
         for _, indexes in groupby(sorted(range(len(times_us)), key=end_of), end_of):
-            yield _picked(run, [*indexes])
+            yield picked(run, [*indexes])
 
 
 def _sliced(run: Run, part: slice) -> Run:
     return Run(run.twin_id, run.series, run.samples[part], run.sources[part])
 
 
-def _picked(run: Run, indexes: Sequence[int]) -> Run:
+def picked(run: Run, indexes: Sequence[int]) -> Run:
+    """Returns some samples of a run."""
     times_us, values = run.samples.times_us, run.samples.values
     samples = checked_samples([times_us[it] for it in indexes], [values[it] for it in indexes])
     return run._replace(samples=samples, sources=[run.sources[it] for it in indexes if run.sources])

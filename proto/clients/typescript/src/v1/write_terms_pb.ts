@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/write_terms.proto.
  */
 export const file_twinledger_v1_write_terms: GenFile = /*@__PURE__*/
-  fileDesc("Ch90d2lubGVkZ2VyL3YxL3dyaXRlX3Rlcm1zLnByb3RvEg10d2lubGVkZ2VyLnYxIi4KC05hbWVkU2VyaWVzEg8KB3R3aW5faWQYASABKAkSDgoGc2VyaWVzGAIgAygJIpoBChRHZXRXcml0ZVRlcm1zUmVxdWVzdBIpCgV0d2lucxgBIAMoCzIaLnR3aW5sZWRnZXIudjEuTmFtZWRTZXJpZXMSDQoFYmluZHMYAiABKAgSEAoIY29ycmVjdHMYAyABKAgSEgoKY29fYXV0aG9ycxgEIAMoCRITCgtjb2xsZWN0aW9ucxgFIAMoCRINCgVzaW5jZRgGIAEoBCKeAQoVR2V0V3JpdGVUZXJtc1Jlc3BvbnNlEg4KBmhlaWdodBgBIAEoBBIPCgd0aW1lX3VzGAIgASgDEiwKBXR3aW5zGAMgAygLMh0udHdpbmxlZGdlci52MS5Ud2luV3JpdGVUZXJtcxIPCgdjaGFuZ2VkGAQgAygEEhMKC2FsbF9jaGFuZ2VkGAUgASgIEhAKCHN1YmplY3RzGAYgAygJImMKDlR3aW5Xcml0ZVRlcm1zEg4KBm51bWJlchgBIAEoBBIQCgh1bnRpbF91cxgCIAEoAxIvCgZzZXJpZXMYAyADKAsyHy50d2lubGVkZ2VyLnYxLlNlcmllc1dyaXRlVGVybXMi9wEKEFNlcmllc1dyaXRlVGVybXMSEgoKaXNfcHJpdmF0ZRgBIAEoCBIOCgZudW1iZXIYAiABKA0SMgoIYmluZGluZ3MYAyADKAsyIC50d2lubGVkZ2VyLnYxLkJpbmRpbmdXcml0ZVRlcm1zEi4KBG5leHQYBCABKAsyIC50d2lubGVkZ2VyLnYxLkJpbmRpbmdXcml0ZVRlcm1zEg8KB21hbmFnZXMYBSABKAgSEgoKcmVzdHJpY3RlZBgGIAEoCBISCgpoYXNfcHVibGljGAcgASgIEhEKCXJlc2VtYmxlcxgIIAEoCRIPCgdnb25lX3VzGAkgAygDItgBChFCaW5kaW5nV3JpdGVUZXJtcxINCgVvd25lchgBIAEoCRIPCgdyZWFkZXJzGAIgAygJEhEKCWtlZXBfZGF5cxgDIAEoDRIPCgdmcm9tX3VzGAQgASgDEg0KBXRvX3VzGAUgASgDEg4KBmNsb3NlZBgGIAEoCBIMCgRzb2xkGAcgASgIEg4KBmVyYXNlZBgIIAEoBBITCgtyZW9wZW5lZF91cxgJIAEoAxINCgVtb2RlbBgKIAEoCRIPCgdyZWZ1c2FsGAsgASgJEg0KBW5hbWVkGAwgAygJIisKFUZpbmRCbGluZFJ1bGVzUmVxdWVzdBISCgpvcGVyYXRpb25zGAEgAygMIlUKFkZpbmRCbGluZFJ1bGVzUmVzcG9uc2USJwoFcnVsZXMYASADKAsyGC50d2lubGVkZ2VyLnYxLkJsaW5kUnVsZRISCgppc19wYXJ0aWFsGAIgASgIIjwKCUJsaW5kUnVsZRIRCglvcGVyYXRpb24YASABKA0SDAoEcnVsZRgCIAEoCRIOCgZzZXJpZXMYAyABKAkiYwoSRmluZFNlZ21lbnRSZXF1ZXN0EhIKCmNvbGxlY3Rpb24YASABKAkSCwoDZGF5GAIgASgNEhYKDnRyYW5zYWN0aW9uX2lkGAMgASgMEhQKDGFmdGVyX2hlaWdodBgEIAEoBCIrChNGaW5kU2VnbWVudFJlc3BvbnNlEhQKDGlzX2NvbW1pdHRlZBgBIAEoCEI/Qg9Xcml0ZVRlcm1zUHJvdG9QAVoqdHdpbmxlZGdlci5leGFtcGxlL3R3aW5sZWRnZXIvdHdpbmxlZGdlcnYxYgZwcm90bzM");
+  fileDesc("Ch90d2lubGVkZ2VyL3YxL3dyaXRlX3Rlcm1zLnByb3RvEg10d2lubGVkZ2VyLnYxIi4KC05hbWVkU2VyaWVzEg8KB3R3aW5faWQYASABKAkSDgoGc2VyaWVzGAIgAygJIpoBChRHZXRXcml0ZVRlcm1zUmVxdWVzdBIpCgV0d2lucxgBIAMoCzIaLnR3aW5sZWRnZXIudjEuTmFtZWRTZXJpZXMSDQoFYmluZHMYAiABKAgSEAoIY29ycmVjdHMYAyABKAgSEgoKY29fYXV0aG9ycxgEIAMoCRITCgtjb2xsZWN0aW9ucxgFIAMoCRINCgVzaW5jZRgGIAEoBCKeAQoVR2V0V3JpdGVUZXJtc1Jlc3BvbnNlEg4KBmhlaWdodBgBIAEoBBIPCgd0aW1lX3VzGAIgASgDEiwKBXR3aW5zGAMgAygLMh0udHdpbmxlZGdlci52MS5Ud2luV3JpdGVUZXJtcxIPCgdjaGFuZ2VkGAQgAygEEhMKC2FsbF9jaGFuZ2VkGAUgASgIEhAKCHN1YmplY3RzGAYgAygJImMKDlR3aW5Xcml0ZVRlcm1zEg4KBm51bWJlchgBIAEoBBIQCgh1bnRpbF91cxgCIAEoAxIvCgZzZXJpZXMYAyADKAsyHy50d2lubGVkZ2VyLnYxLlNlcmllc1dyaXRlVGVybXMi9wEKEFNlcmllc1dyaXRlVGVybXMSEgoKaXNfcHJpdmF0ZRgBIAEoCBIOCgZudW1iZXIYAiABKA0SMgoIYmluZGluZ3MYAyADKAsyIC50d2lubGVkZ2VyLnYxLkJpbmRpbmdXcml0ZVRlcm1zEi4KBG5leHQYBCABKAsyIC50d2lubGVkZ2VyLnYxLkJpbmRpbmdXcml0ZVRlcm1zEg8KB21hbmFnZXMYBSABKAgSEgoKcmVzdHJpY3RlZBgGIAEoCBISCgpoYXNfcHVibGljGAcgASgIEhEKCXJlc2VtYmxlcxgIIAEoCRIPCgdnb25lX3VzGAkgAygDItgBChFCaW5kaW5nV3JpdGVUZXJtcxINCgVvd25lchgBIAEoCRIPCgdyZWFkZXJzGAIgAygJEhEKCWtlZXBfZGF5cxgDIAEoDRIPCgdmcm9tX3VzGAQgASgDEg0KBXRvX3VzGAUgASgDEg4KBmNsb3NlZBgGIAEoCBIMCgRzb2xkGAcgASgIEg4KBmVyYXNlZBgIIAEoBBITCgtyZW9wZW5lZF91cxgJIAEoAxINCgVtb2RlbBgKIAEoCRIPCgdyZWZ1c2FsGAsgASgJEg0KBW5hbWVkGAwgAygJIisKFUZpbmRCbGluZFJ1bGVzUmVxdWVzdBISCgpvcGVyYXRpb25zGAEgAygMIlUKFkZpbmRCbGluZFJ1bGVzUmVzcG9uc2USJwoFcnVsZXMYASADKAsyGC50d2lubGVkZ2VyLnYxLkJsaW5kUnVsZRISCgppc19wYXJ0aWFsGAIgASgIIjwKCUJsaW5kUnVsZRIRCglvcGVyYXRpb24YASABKA0SDAoEcnVsZRgCIAEoCRIOCgZzZXJpZXMYAyABKAkiYwoSRmluZFNlZ21lbnRSZXF1ZXN0EhIKCmNvbGxlY3Rpb24YASABKAkSCwoDZGF5GAIgASgNEhYKDnRyYW5zYWN0aW9uX2lkGAMgASgMEhQKDGFmdGVyX2hlaWdodBgEIAEoBCIrChNGaW5kU2VnbWVudFJlc3BvbnNlEhQKDGlzX2NvbW1pdHRlZBgBIAEoCCI8ChNGaW5kT3BlbkxlZ3NSZXF1ZXN0EiUKBGxlZ3MYASADKAsyFy50d2lubGVkZ2VyLnYxLkFza2VkTGVnIlEKCEFza2VkTGVnEg8KB3R3aW5faWQYASABKAkSDgoGc2VyaWVzGAIgASgJEg8KB2JpbmRpbmcYAyABKA0SEwoLZWFybGllc3RfdXMYBCABKAMiPAoURmluZE9wZW5MZWdzUmVzcG9uc2USJAoEbGVncxgBIAMoCzIWLnR3aW5sZWRnZXIudjEuT3BlbkxlZyIwCgdPcGVuTGVnEhEKCWJlZm9yZV91cxgBIAEoAxISCgppc19jZXJ0YWluGAIgASgIQj9CD1dyaXRlVGVybXNQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw");
 
 /**
  * Some series of one twin.
@@ -513,4 +513,117 @@ export type FindSegmentResponse = Message<"twinledger.v1.FindSegmentResponse"> &
  */
 export const FindSegmentResponseSchema: GenMessage<FindSegmentResponse> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_write_terms, 10);
+
+/**
+ * Asks whether late samples would reach the giver of a twin's first hand-over, though an earlier owner
+ * had the twin at their time.
+ *
+ * @generated from message twinledger.v1.FindOpenLegsRequest
+ */
+export type FindOpenLegsRequest = Message<"twinledger.v1.FindOpenLegsRequest"> & {
+  /**
+   * At most 2,000.
+   *
+   * @generated from field: repeated twinledger.v1.AskedLeg legs = 1;
+   */
+  legs: AskedLeg[];
+};
+
+/**
+ * Describes the message twinledger.v1.FindOpenLegsRequest.
+ * Use `create(FindOpenLegsRequestSchema)` to create a new message.
+ */
+export const FindOpenLegsRequestSchema: GenMessage<FindOpenLegsRequest> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_write_terms, 11);
+
+/**
+ * A binding that is to get samples.
+ *
+ * @generated from message twinledger.v1.AskedLeg
+ */
+export type AskedLeg = Message<"twinledger.v1.AskedLeg"> & {
+  /**
+   * The twin.
+   *
+   * @generated from field: string twin_id = 1;
+   */
+  twinId: string;
+
+  /**
+   * The series.
+   *
+   * @generated from field: string series = 2;
+   */
+  series: string;
+
+  /**
+   * The binding's number.
+   *
+   * @generated from field: uint32 binding = 3;
+   */
+  binding: number;
+
+  /**
+   * The earliest time of those samples; microseconds since 1970.
+   *
+   * @generated from field: int64 earliest_us = 4;
+   */
+  earliestUs: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.AskedLeg.
+ * Use `create(AskedLegSchema)` to create a new message.
+ */
+export const AskedLegSchema: GenMessage<AskedLeg> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_write_terms, 12);
+
+/**
+ * The answer, which includes all that was acknowledged before the call.
+ *
+ * @generated from message twinledger.v1.FindOpenLegsResponse
+ */
+export type FindOpenLegsResponse = Message<"twinledger.v1.FindOpenLegsResponse"> & {
+  /**
+   * One for each of the first legs of the request, and at least one. Ask again for the rest.
+   *
+   * @generated from field: repeated twinledger.v1.OpenLeg legs = 1;
+   */
+  legs: OpenLeg[];
+};
+
+/**
+ * Describes the message twinledger.v1.FindOpenLegsResponse.
+ * Use `create(FindOpenLegsResponseSchema)` to create a new message.
+ */
+export const FindOpenLegsResponseSchema: GenMessage<FindOpenLegsResponse> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_write_terms, 13);
+
+/**
+ * The samples that must not go into a binding.
+ *
+ * @generated from message twinledger.v1.OpenLeg
+ */
+export type OpenLeg = Message<"twinledger.v1.OpenLeg"> & {
+  /**
+   * Those before this time. For a caller that gets no terms of the binding, that is all.
+   *
+   * @generated from field: int64 before_us = 1;
+   */
+  beforeUs: bigint;
+
+  /**
+   * Whether the giver bought the twin then. False: the node's receipts do not tell.
+   *
+   * @generated from field: bool is_certain = 2;
+   */
+  isCertain: boolean;
+};
+
+/**
+ * Describes the message twinledger.v1.OpenLeg.
+ * Use `create(OpenLegSchema)` to create a new message.
+ */
+export const OpenLegSchema: GenMessage<OpenLeg> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_write_terms, 14);
 

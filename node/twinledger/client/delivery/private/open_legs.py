@@ -1,0 +1,102 @@
+"""Holds back the samples that the reader `custodian` would give to the wrong former owner.
+
+The leg before a twin's first hand-over has no beginning, though its giver may have bought the twin.
+A binding alone gives nothing away, so the samples are checked, however it was made.
+"""
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Final, TypeAlias
+
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.delivery.loads import Run
+from twinledger.client.delivery.private.sorting import Refusal, picked
+from twinledger.client.sending.trusted import trusted_answers
+from twinledger.client.sending.write_terms import Binding, KnownTerms
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.v1 import write_terms_pb2 as pb
+
+_ASKED_MAX: Final = 1_000
+
+_Leg: TypeAlias = tuple[str, str, int]
+"""A twin, a series and the number of a binding."""
+
+
+async def screened(
+    session: Session, known: KnownTerms, runs: list[Run], seconds: float | None
+) -> tuple[list[Run], list[Refusal]]:
+    """Returns the samples that may be sent, and the others. Only late ones need a question."""
+    earliest_us = dict[_Leg, int]()
+    for run in runs:
+        for leg in known.twins[run.twin_id].series[run.series].past_legs:
+            if times_us := [it for it in run.samples.times_us if leg.from_us <= it < leg.to_us]:
+                key = run.twin_id, run.series, leg.number
+                earliest_us[key] = min(*times_us, earliest_us.get(key, leg.to_us))
+    if not earliest_us:
+        return runs, []
+    asked = [
+        pb.AskedLeg(twin_id=twin_id, series=series, binding=number, earliest_us=time_us)
+        for (twin_id, series, number), time_us in earliest_us.items()
+    ]
+    answers = dict(zip(earliest_us, await _ask(session, asked, seconds), strict=True))
+    kept, refused = [], list[Refusal]()
+    for run in runs:
+        legs = known.twins[run.twin_id].series[run.series].past_legs
+        left = {*range(len(run.samples))}
+        for indexes, error in _barred(run, legs, answers):
+            refused.append(Refusal(picked(run, indexes), error))
+            left.difference_update(indexes)
+        if left:
+            kept.append(run if len(left) == len(run.samples) else picked(run, sorted(left)))
+    return kept, refused
+
+
+def _barred(
+    run: Run, legs: Sequence[Binding], answers: dict[_Leg, pb.OpenLeg]
+) -> Iterator[tuple[list[int], LedgerError]]:
+    for leg in legs:
+        if answer := answers.get((run.twin_id, run.series, leg.number)):
+            span = range(leg.from_us, min(leg.to_us, answer.before_us))
+            if indexes := [at for at, it in enumerate(run.samples.times_us) if it in span]:
+                yield indexes, _error(run, leg, span.stop, is_certain=answer.is_certain)
+
+
+async def _ask(
+    session: Session, asked: Sequence[pb.AskedLeg], seconds: float | None
+) -> list[pb.OpenLeg]:
+    """Returns the strictest answer of the trusted nodes for each. They keep different receipts."""
+    legs = list[pb.OpenLeg]()
+    while page := asked[len(legs) : len(legs) + _ASKED_MAX]:
+        call = partial(_answer_of, pb.FindOpenLegsRequest(legs=page))
+        answers = await trusted_answers(session, call, lambda _: b"", seconds)
+        legs += (max(each, key=lambda it: it.before_us) for each in zip(*answers, strict=False))
+    return legs
+
+
+async def _answer_of(
+    request: pb.FindOpenLegsRequest, node: RemoteNode, seconds: float
+) -> Sequence[pb.OpenLeg]:
+    answer: pb.FindOpenLegsResponse = await node.segments.FindOpenLegs(request, timeout=seconds)
+    if not 0 < len(answer.legs) <= len(request.legs):
+        raise LedgerError(Code.ANSWER_UNPROVEN, "the legs do not match the question")
+    return answer.legs
+
+
+def _error(run: Run, leg: Binding, before_us: int, *, is_certain: bool) -> LedgerError:
+    readers, before = " ".join(leg.custodians), Timestamp(before_us).isoformat()
+    reason = (
+        "another member owned the twin then"
+        if is_certain
+        else "the node cannot tell who owned the twin then"
+    )
+    detail = (
+        f"{readers} would get the samples of {run.twin_id}'s {run.series} from before {before}"
+        f" as its custodian, but {reason}"
+    )
+    step = (
+        f"Leave them out. Or have {leg.owner} run `twin unshare {run.twin_id} {run.series}"
+        f" {readers}`, and send them again."
+    )
+    return LedgerError(Code.BAD_READERS, detail, next_step=step)
