@@ -73,6 +73,27 @@ def test_an_export_keeps_a_day_that_is_sealed_meanwhile(ward, monkeypatch, tmp_p
     assert kinds & {"later_samples", "faulty_samples"} == {"later_samples"}
 
 
+@pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+@pytest.mark.parametrize("code", [Code.PRUNED, Code.OVERLOADED])
+def test_an_export_asks_its_own_node_again_if_other_holders_have_only_a_part(
+    ward, monkeypatch, tmp_path, code
+):
+    """So a node answers that has just sealed a day which only it holds."""
+    samples = {"heat": [(ward.day.day * DAY_US, 7)]}
+    ward.client.twins.record(ward.twins[0], samples, readers=["member:clinic"], copies=1)
+    honest, errors = pages.page_request, [LedgerError(code)]
+
+    async def refused_once(*arguments):
+        if errors:
+            raise errors.pop()
+        return await honest(*arguments)
+
+    monkeypatch.setattr(pages, "page_request", refused_once)
+    result = ward.client.export(tmp_path / "a.zip", prefix=ward.twins[0], samples=True)
+    runs = (it for it in read_archive(result.path, "a.zip") if isinstance(it, SampleRun))
+    assert (sorted(it.values for it in runs), errors) == ([[7], [10]], [])
+
+
 def test_a_proof_at_a_block_before_the_seal_is_refused_and_shows_no_gap(ward):
     day_us = ward.day.day * DAY_US
     now = proofs.private_series(ward.twins[0], "pulse", day_us, day_us + DAY_US)

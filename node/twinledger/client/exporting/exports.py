@@ -190,7 +190,8 @@ class _Work:
 
     async def write_private_samples(self, *, is_wanted: bool) -> None:
         """Writes the samples of private series, or counts those as left out."""
-        writer, calls, done = self.writer, HolderCalls(self.session, self.reads), 0
+        writer, done = self.writer, 0
+        calls = HolderCalls(self.session, self.reads, may_read_later=True)
         if not writer.holds_samples:
             writer.left_out[Omission.UNFIT_PRIVATE_SERIES] = self.private_count
         elif not is_wanted:

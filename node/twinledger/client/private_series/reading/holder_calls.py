@@ -19,6 +19,8 @@ TOO_LARGE: Final = (Code.PROOF_TOO_LARGE, Code.ANSWER_TOO_LARGE)
 _FINAL: Final = (*UNREADABLE, *TOO_LARGE, Code.ACCESS_DENIED, Code.TWIN_NOT_FOUND)
 """Refusals for which the own member's node is believed."""
 _OWN: Final = "Ask your own member's node. If it is down, try again when it is up."
+_BUSY_ROUNDS_MAX: Final = 3
+"""How often a busy own node is asked again for what the other holders lack."""
 _NODE_SECONDS: Final = 15.0
 """A node may wait for a certificate and for a file before it begins to read."""
 
@@ -28,7 +30,8 @@ Answer = TypeVar("Answer")
 class HolderCalls:
     """The calls of one read. `seconds` limits each of them, and not the read.
 
-    `outage_seconds` is a shorter limit for holders that are all down, and not just slow.
+    `outage_seconds` is a shorter limit for holders that are all down, and not just slow. A caller
+    that `may_read_later` gets its own node's PRUNED, rather than the part that others have.
     """
 
     def __init__(
@@ -37,8 +40,10 @@ class HolderCalls:
         reads: Reads,
         seconds: float | None = None,
         outage_seconds: float = math.inf,
+        *,
+        may_read_later: bool = False,
     ) -> None:
-        self._outage_seconds = outage_seconds
+        self._outage_seconds, self._may_read_later = outage_seconds, may_read_later
         self.session: Session = session
         self.reads: Reads = reads
         self.seconds: float | None = seconds
@@ -66,28 +71,19 @@ class HolderCalls:
         """
         patience = Patience(self.session, self.seconds)
         seconds, began_at = min(patience.seconds, _NODE_SECONDS), time.monotonic()
+        busy_rounds = 0
         while True:
             asked_at = time.monotonic()
-            answers, failures = list[tuple[Answer, int]](), list[LedgerError]()
-            for node in await self._nodes([*readers]):
-                try:
-                    answers.append(await call(node, seconds))
-                except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
-                    failure = self._holders.failure(node, error)
-                    if failure.code is Code.SERIES_IS_PRIVATE and any(
-                        self.lacks(node, it) for it in wanted
-                    ):
-                        failure = LedgerError(
-                            Code.CONTENT_UNAVAILABLE, f"{node.address} lacks it", next_step=_OWN
-                        )
-                    failures.append(failure)
-                    if failure.code in _FINAL and self.is_own(node):
-                        raise failure from None
-                    self._failed.add(node)
-                if answers and not answers[-1][1]:
-                    break
+            answers, failures, own = await self._round([*readers], call, wanted, seconds)
             if answers:
-                return min(answers, key=lambda each: each[1])[0]
+                answer, lacking = min(answers, key=lambda each: each[1])
+                if lacking and self._may_read_later and Code.PRUNED in own:
+                    raise own[Code.PRUNED]
+                if lacking and Code.OVERLOADED in own and busy_rounds < _BUSY_ROUNDS_MAX:
+                    busy_rounds += 1
+                    if await patience.pause(own.values()):
+                        continue
+                return answer
             now = time.monotonic()
             are_down = now - asked_at < seconds / 2 and all(it.code in NO_ANSWER for it in failures)
             if (are_down and now - began_at >= self._outage_seconds) or not await patience.pause(
@@ -95,6 +91,37 @@ class HolderCalls:
             ):
                 # Another member's refusal may only mean that it does not hold the period.
                 raise min(failures, key=lambda it: it.code is Code.SERIES_IS_PRIVATE)
+
+    async def _round(
+        self,
+        readers: list[str],
+        call: Callable[[RemoteNode, float], Awaitable[tuple[Answer, int]]],
+        wanted: Sequence[SeriesBinding],
+        seconds: float,
+    ) -> tuple[list[tuple[Answer, int]], list[LedgerError], dict[Code, LedgerError]]:
+        """Asks holders until one lacks nothing; returns answers, failures, and the own nodes'."""
+        answers, failures = list[tuple[Answer, int]](), list[LedgerError]()
+        own = dict[Code, LedgerError]()
+        for node in await self._nodes(readers):
+            try:
+                answers.append(await call(node, seconds))
+            except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+                failure = self._holders.failure(node, error)
+                if failure.code is Code.SERIES_IS_PRIVATE and any(
+                    self.lacks(node, it) for it in wanted
+                ):
+                    failure = LedgerError(
+                        Code.CONTENT_UNAVAILABLE, f"{node.address} lacks it", next_step=_OWN
+                    )
+                failures.append(failure)
+                if self.is_own(node):
+                    if failure.code in _FINAL:
+                        raise failure from None
+                    own[failure.code] = failure
+                self._failed.add(node)
+            if answers and not answers[-1][1]:
+                break
+        return answers, failures, own
 
     async def _nodes(self, readers: list[str]) -> list[RemoteNode]:
         own = await self._holders.nodes((), self.seconds)
