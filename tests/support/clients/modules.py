@@ -47,7 +47,9 @@ def agreed_verdicts(
 
 def without_json_fault(text: str) -> str:
     """Drops how a file is not JSON, which each language says in its own words."""
-    return re.sub(r"(the file is not JSON|\S+ is no JSON|a key appears twice).*", "not JSON", text)
+    return re.sub(
+        r"(the file is not JSON|(?<!\S)\S+ is no JSON|a key appears twice).*", "not JSON", text
+    )
 
 
 def _verdict(check: Callable[..., object], arguments: Sequence[Any]) -> str:
