@@ -115,7 +115,7 @@ class SegmentServiceServicer(object):
 
     def FindOpenLegs(self, request, context):
         """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
-        it sends late samples into a leg.
+        it sends samples into a leg that may be the first.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -41,7 +41,7 @@ class SegmentServiceStub:
         twinledger.v1.write_terms_pb2.FindOpenLegsResponse,
     ]
     """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
-    it sends late samples into a leg.
+    it sends samples into a leg that may be the first.
     """
 
     FindSegment: grpc.UnaryUnaryMultiCallable[
@@ -120,7 +120,7 @@ class SegmentServiceAsyncStub:
         twinledger.v1.write_terms_pb2.FindOpenLegsResponse,
     ]
     """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
-    it sends late samples into a leg.
+    it sends samples into a leg that may be the first.
     """
 
     FindSegment: grpc.aio.UnaryUnaryMultiCallable[
@@ -205,7 +205,7 @@ class SegmentServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.write_terms_pb2.FindOpenLegsResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindOpenLegsResponse]]:
         """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
-        it sends late samples into a leg.
+        it sends samples into a leg that may be the first.
         """
 
     @abc.abstractmethod

@@ -401,7 +401,7 @@ global___FindSegmentResponse = FindSegmentResponse
 
 @typing.final
 class FindOpenLegsRequest(google.protobuf.message.Message):
-    """Asks whether late samples would reach the giver of a twin's first hand-over, though an earlier owner
+    """Asks whether samples would reach the giver of a twin's first hand-over, though an earlier owner
     had the twin at their time.
     """
 

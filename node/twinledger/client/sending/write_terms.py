@@ -21,7 +21,7 @@ from twinledger.client.sending.trusted import (
 )
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
-from twinledger.twins.private.collections import collection_id, first_kept_day
+from twinledger.twins.private.collections import EVERY_MEMBER, collection_id, first_kept_day
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import write_terms_pb2 as pb
 from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
@@ -64,7 +64,10 @@ class Binding(NamedTuple):
     @property
     def custodians(self) -> list[str]:
         """The readers that it has only because they had the twin."""
-        return [it for it in self.readers if self.named and it not in self.named]
+        if not self.named or EVERY_MEMBER in self.readers:
+            return []
+        added = (it for it in self.readers if it not in self.named)
+        return [it for it in added if it.rpartition(":")[0] not in self.named]
 
     @classmethod
     def of(cls, number: int, it: pb.BindingWriteTerms) -> "Binding":
@@ -88,8 +91,8 @@ class SeriesTerms:
     has_public: bool
     resembles: str
     gone_us: tuple[int, ...]
-    past_legs: tuple[Binding, ...] = ()
-    """The ended bindings that take late samples for a custodian other than their owner."""
+    first_legs: tuple[Binding, ...] = ()
+    """The writable bindings with `custodians` that may begin before the first hand-over."""
 
     @property
     def latest(self) -> Binding | None:
@@ -124,8 +127,10 @@ def _series_terms(name: str, raw: bytes) -> SeriesTerms:
     bindings = tuple(Binding.of(*each) for each in enumerate(it.bindings))
     following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
     standing = it.manages, it.restricted, it.has_public, it.resembles, tuple(it.gone_us)
-    ended = (each for each in bindings if each.to_us < CALENDAR_END_US)
-    legs = tuple(each for each in ended if each.custodians and not (each.closed or each.refusal))
+    own = (each for each in bindings if each.named and not (each.sold or each.closed))
+    cuts_us = {each.to_us for each in own if each.from_us < each.to_us}
+    writable = (each for each in bindings if not (each.closed or each.refusal))
+    legs = tuple(each for each in writable if each.custodians and each.from_us not in cuts_us)
     return SeriesTerms(name, it.is_private, it.number, bindings, following, *standing, legs)
 
 

@@ -14,7 +14,7 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.node.calls.readers import check_read
 from twinledger.node.services.write_terms import WriteTerms
-from twinledger.twins.custody import CustodyEntry, CustodyKind, find_custody, load_entries
+from twinledger.twins.custody import CustodyEntry, CustodyKind, load_entries
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import write_terms_pb2 as pb
 
@@ -45,16 +45,19 @@ class OpenLegs:
         twin_id, series = names.twin_id(asked.twin_id), names.path(asked.series, PATH_DEPTH_MAX)
         if (binding := self._terms.visible_binding(twin_id, series, asked.binding)) is None:
             return pb.OpenLeg(before_us=CALENDAR_END_US)
-        if find_custody(self._state, twin_id) is None:
+        if binding.custodian in ("", binding.owner):
             return pb.OpenLeg()
         (first,) = load_entries(self._state, twin_id, [1])
-        end_us = first.origin.block_time_us if first.kind.is_report else first.since_us
-        if first.giver == binding.owner or end_us <= asked.earliest_us:
+        handed_us = first.origin.block_time_us if first.kind.is_report else first.since_us
+        from_us, end_us = max(binding.from_us, asked.earliest_us), min(binding.to_us, handed_us)
+        if first.giver != binding.custodian or end_us <= from_us:
             return pb.OpenLeg()
         if twin_id not in self._purchases:
             self._purchases[twin_id] = self._purchase_us(twin_id, first)
         if (bought_us := self._purchases[twin_id]) is None:
             return pb.OpenLeg(before_us=end_us)
+        if bought_us <= from_us:
+            return pb.OpenLeg()
         return pb.OpenLeg(before_us=min(bought_us, end_us), is_certain=True)
 
     def _purchase_us(self, twin_id: str, first: CustodyEntry) -> int | None:

@@ -46,7 +46,7 @@ type SegmentServiceClient interface {
 	// The rules that would read a private series after some operations.
 	FindBlindRules(ctx context.Context, in *FindBlindRulesRequest, opts ...grpc.CallOption) (*FindBlindRulesResponse, error)
 	// The times that the reader `custodian` would give to the wrong former owner. A writer asks before
-	// it sends late samples into a leg.
+	// it sends samples into a leg that may be the first.
 	FindOpenLegs(ctx context.Context, in *FindOpenLegsRequest, opts ...grpc.CallOption) (*FindOpenLegsResponse, error)
 	// Whether a transaction has added a segment. Once its block is pruned, only a holder can tell.
 	FindSegment(ctx context.Context, in *FindSegmentRequest, opts ...grpc.CallOption) (*FindSegmentResponse, error)
@@ -211,7 +211,7 @@ type SegmentServiceServer interface {
 	// The rules that would read a private series after some operations.
 	FindBlindRules(context.Context, *FindBlindRulesRequest) (*FindBlindRulesResponse, error)
 	// The times that the reader `custodian` would give to the wrong former owner. A writer asks before
-	// it sends late samples into a leg.
+	// it sends samples into a leg that may be the first.
 	FindOpenLegs(context.Context, *FindOpenLegsRequest) (*FindOpenLegsResponse, error)
 	// Whether a transaction has added a segment. Once its block is pruned, only a holder can tell.
 	FindSegment(context.Context, *FindSegmentRequest) (*FindSegmentResponse, error)

@@ -874,7 +874,7 @@ func (x *FindSegmentResponse) GetIsCommitted() bool {
 	return false
 }
 
-// Asks whether late samples would reach the giver of a twin's first hand-over, though an earlier owner
+// Asks whether samples would reach the giver of a twin's first hand-over, though an earlier owner
 // had the twin at their time.
 type FindOpenLegsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`

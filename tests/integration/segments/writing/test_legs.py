@@ -93,6 +93,7 @@ def test_no_former_owner_gets_the_time_of_an_earlier_one_as_its_leg(site, twin, 
     with pytest.raises(LedgerError, match=r"BAD_READERS.*another member owned") as caught:
         owner.twins.record(twin, {"pulse": trip}, readers=["custodian"])
     assert f"twin unshare {twin} pulse member:insurer`" in caught.value.next_step
+    assert "samples not recorded: 3" in str(caught.value)
     owner.twins.record(twin, {"pulse": trip[1:]})
     assert values(site.client("insurer"), twin) == [2]
     owner.content.unshare(twin, "pulse", ["member:insurer"])
@@ -120,6 +121,46 @@ def test_an_outbox_that_may_not_read_the_twin_sets_only_such_readings_aside(
 
     assert asyncio.run(send()) == 1
     assert [values(site.client(it), twin) for it in ("maker", "insurer")] == [[2, 3], [2]]
+
+
+def test_a_first_leg_that_no_hand_over_ends_is_checked_too(site, twin, ago):
+    sell(site, twin, "clinic", "insurer")
+    seller, owner = site.client("insurer"), site.client("maker")
+    seller.submit(op.report_custody(twin, "insurer", "gone", lost=True))
+    sale = op.transfer_twin(twin, "maker", keep_custody=True)
+    seller.submit(sale, authors=admins(site, "insurer", "maker"))
+    with refused(Code.BAD_READERS):
+        owner.twins.record(twin, {"pulse": [(ago(6), 6)]}, readers=["custodian"])
+
+
+def test_an_owner_that_buys_a_twin_back_gives_nobody_the_time_of_another(
+    site, clinic, twin, moment
+):
+    clinic.content.share(twin, "pulse", ["custodian"], make_private=True)
+    sell(site, twin, "clinic", "maker")
+    samples = {"pulse": [(moment(), 1)]}
+    sell(site, twin, "maker", "insurer")
+    hand(site, twin, "insurer", "clinic", None)
+    sell(site, twin, "insurer", "clinic")
+    with refused(Code.BAD_READERS):
+        clinic.twins.record(twin, samples, readers=["custodian"])
+
+
+@pytest.mark.parametrize("readers", [["all", "custodian"], ["member:insurer", "custodian:auditor"]])
+def test_a_giver_that_is_a_reader_anyway_stops_no_sample(site, twin, trip, readers):
+    site.client("maker").twins.record(twin, {"pulse": trip}, readers=readers)
+    assert values(site.client("insurer"), twin) == [1, 2, 3]
+
+
+def test_a_running_batcher_checks_a_sample_that_is_earlier_than_those_so_far(site, twin, trip):
+    (early, _), (later, _), _ = trip
+    with site.client("maker").twins.batcher(readers=["custodian"]) as batcher:
+        batcher.add(twin, "pulse", 2, at=later)
+        batcher.flush()
+        batcher.add(twin, "pulse", 1, at=early)
+        with refused(Code.BAD_READERS):
+            batcher.flush()
+    assert values(site.client("insurer"), twin) == [2]
 
 
 def test_a_caller_without_a_right_learns_nothing_of_a_twins_sales(site, twin, trip):

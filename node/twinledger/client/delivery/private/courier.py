@@ -18,10 +18,10 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run, joined
-from twinledger.client.delivery.private import open_legs
 from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
 from twinledger.client.delivery.private.choosing import Chooser
 from twinledger.client.delivery.private.committing import ATTEMPTS_MAX, commit_parcels
+from twinledger.client.delivery.private.open_legs import LegScreen
 from twinledger.client.delivery.private.sorting import WEIGHT_MAX, Parcel, Refusal, Sorter
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.readers import left_out
@@ -70,6 +70,7 @@ class PrivateCourier:
         self._failures: dict[Series, LedgerError] = {}
         self._failures_end_at = 0.0
         self._binder = Binder(writer, seconds)
+        self._legs = LegScreen(writer.session, seconds)
         self._note = lru_cache(1024)(lambda finding: warn([finding], may_raise=False))
         self.terms: KnownTerms = KnownTerms(
             writer.session, seconds, writer.sender.co_authors, binds=privacy.is_asked
@@ -104,11 +105,10 @@ class PrivateCourier:
     async def check(self, weight_max: int = WEIGHT_MAX) -> Sorter:
         """Turns `runs` into parcels and refusals, unless there are `binds`. It sends nothing."""
         models = {each: await self._writer.planner.models.get(each) for each in self.terms.models}
-        self.runs, barred = await open_legs.screened(
-            self._writer.session, self.terms, self.runs, self._seconds
-        )
+        runs, barred = await self._legs.split(self.terms, self.runs)
         if barred and self._is_strict:
             raise barred[0].error
+        self.runs = runs
         self.refused += barred
         sorter = Sorter(self.terms, self.chooser, models)
         sorter.add(self.runs)

@@ -19,38 +19,57 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import write_terms_pb2 as pb
 
 _ASKED_MAX: Final = 1_000
+_REMEMBERED_MAX: Final = 100_000
 
 _Leg: TypeAlias = tuple[str, str, int]
 """A twin, a series and the number of a binding."""
 
 
-async def screened(
-    session: Session, known: KnownTerms, runs: list[Run], seconds: float | None
-) -> tuple[list[Run], list[Refusal]]:
-    """Returns the samples that may be sent, and the others. Only late ones need a question."""
-    earliest_us = dict[_Leg, int]()
-    for run in runs:
-        for leg in known.twins[run.twin_id].series[run.series].past_legs:
-            if times_us := [it for it in run.samples.times_us if leg.from_us <= it < leg.to_us]:
+class LegScreen:
+    """The questions of one writer. Most series have no first leg, and need none."""
+
+    def __init__(self, session: Session, seconds: float | None) -> None:
+        self._session, self._seconds = session, seconds
+        self._clear_us: dict[_Leg, int] = {}
+        """The times from which legs take all samples. No later block changes that."""
+
+    async def split(self, known: KnownTerms, runs: list[Run]) -> tuple[list[Run], list[Refusal]]:
+        """Returns the samples that may be sent, and the others."""
+        if not (earliest_us := self._unchecked(known, runs)):
+            return runs, []
+        asked = [
+            pb.AskedLeg(twin_id=twin_id, series=series, binding=number, earliest_us=time_us)
+            for (twin_id, series, number), time_us in earliest_us.items()
+        ]
+        answers = dict(
+            zip(earliest_us, await _ask(self._session, asked, self._seconds), strict=True)
+        )
+        kept, refused = [], list[Refusal]()
+        for run in runs:
+            legs = known.twins[run.twin_id].series[run.series].first_legs
+            barred = [*_barred(run, legs, answers)]
+            refused += [Refusal(picked(run, indexes), error) for indexes, error in barred]
+            if not barred:
+                kept.append(run)
+            elif left := {*range(len(run.samples))}.difference(*(it for it, _ in barred)):
+                kept.append(picked(run, sorted(left)))
+        if len(self._clear_us) > _REMEMBERED_MAX:
+            self._clear_us = {}
+        self._clear_us |= {key: max(earliest_us[key], it.before_us) for key, it in answers.items()}
+        return kept, refused
+
+    def _unchecked(self, known: KnownTerms, runs: list[Run]) -> dict[_Leg, int]:
+        """Returns the earliest sample of each leg that needs a question."""
+        earliest_us = dict[_Leg, int]()
+        for run in runs:
+            for leg in known.twins[run.twin_id].series[run.series].first_legs:
                 key = run.twin_id, run.series, leg.number
-                earliest_us[key] = min(*times_us, earliest_us.get(key, leg.to_us))
-    if not earliest_us:
-        return runs, []
-    asked = [
-        pb.AskedLeg(twin_id=twin_id, series=series, binding=number, earliest_us=time_us)
-        for (twin_id, series, number), time_us in earliest_us.items()
-    ]
-    answers = dict(zip(earliest_us, await _ask(session, asked, seconds), strict=True))
-    kept, refused = [], list[Refusal]()
-    for run in runs:
-        legs = known.twins[run.twin_id].series[run.series].past_legs
-        left = {*range(len(run.samples))}
-        for indexes, error in _barred(run, legs, answers):
-            refused.append(Refusal(picked(run, indexes), error))
-            left.difference_update(indexes)
-        if left:
-            kept.append(run if len(left) == len(run.samples) else picked(run, sorted(left)))
-    return kept, refused
+                end_us = earliest_us.get(key, self._clear_us.get(key, leg.to_us))
+                if min(run.samples.times_us) < end_us and (
+                    times_us := [it for it in run.samples.times_us if leg.from_us <= it < end_us]
+                ):
+                    earliest_us[key] = min(times_us)
+        return earliest_us
 
 
 def _barred(
@@ -97,6 +116,6 @@ def _error(run: Run, leg: Binding, before_us: int, *, is_certain: bool) -> Ledge
     )
     step = (
         f"Leave them out. Or have {leg.owner} run `twin unshare {run.twin_id} {run.series}"
-        f" {readers}`, and send them again."
+        f" {readers}`, which takes all its legs from it, and send them again."
     )
     return LedgerError(Code.BAD_READERS, detail, next_step=step)

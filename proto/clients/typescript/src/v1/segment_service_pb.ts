@@ -770,7 +770,7 @@ export const SegmentService: GenService<{
   },
   /**
    * The times that the reader `custodian` would give to the wrong former owner. A writer asks before
-   * it sends late samples into a leg.
+   * it sends samples into a leg that may be the first.
    *
    * @generated from rpc twinledger.v1.SegmentService.FindOpenLegs
    */

@@ -515,7 +515,7 @@ export const FindSegmentResponseSchema: GenMessage<FindSegmentResponse> = /*@__P
   messageDesc(file_twinledger_v1_write_terms, 10);
 
 /**
- * Asks whether late samples would reach the giver of a twin's first hand-over, though an earlier owner
+ * Asks whether samples would reach the giver of a twin's first hand-over, though an earlier owner
  * had the twin at their time.
  *
  * @generated from message twinledger.v1.FindOpenLegsRequest
