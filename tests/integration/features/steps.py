@@ -129,7 +129,8 @@ class Steps:
             twin.name_readers(series, named, self.now_us)
         elif not series.current:
             named = set() if series.periods and self.chance.random() < 0.5 else self._readers(twin)
-            options = {"readers": _subjects(named)} if named else {}
+            if named or twin.is_restricted:
+                options = {"readers": _subjects(named or {twin.owner})}
             twin.name_readers(series, named, self.now_us)
         own = [it for it in series.periods if not (it.is_sold or it.is_erased)]
         from_us = max(min(it.from_us for it in own), self.now_us - 3 * HOUR_US)
