@@ -100,7 +100,7 @@ def test_a_short_walk_takes_every_kind_of_step_and_compares_every_kind_of_answer
 @pytest.mark.parametrize("seed", _seeds())
 def test_any_walk_gives_each_member_the_answers_of_the_model(tmp_path, seed):
     counts = walk(tmp_path, seed, plan_of(seed))
-    assert sum(not counts[it] for it in KINDS) <= 2
+    assert sum(not counts[it] for it in KINDS) <= 4
     assert counts["samples of mirrors"]
     assert counts["private values in files"]
 

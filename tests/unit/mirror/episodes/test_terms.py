@@ -32,12 +32,13 @@ def steps_of(story, box):
     withdraw = partial(box.run, op.disable_rule(RULE, everywhere=True))
     sell = partial(box.run, op.transfer_twin("box", "maker"), by=[UTILITY, MAKER])
     begin, go_on = (partial(box.send, it) for it in (spell(80)[:1], spell(80)[1:]))
+    duration = partial(box.kept.catch_up, 11 * MINUTE_US)  # for which a held value must wait
     return {
         "versions": ([first, hot, second, warm, third, partial(box.adopt, HOT, 4)], [1, 0, 3]),
         "a pause": ([first, disable, second, accept, third], [1, 0, 1]),
         "a withdrawal": ([first, withdraw, second], [1]),
         "a sale": ([first, sell], [1]),
-        "readings after its end": ([first, begin, hot, go_on], [1, 1]),
+        "readings after its end": ([first, begin, hot, go_on, duration], [1, 1]),
     }[story]
 
 
