@@ -85,3 +85,20 @@ def test_a_carrier_sees_its_total_over_two_legs_and_nothing_from_after_a_stated_
         it.hand("maker", 110)
         it.log([(110, 11.0), (130, 5.0)])
         assert sorted(it.seen(MAKER)) == [(60, 9.5), (60, 11.0), (110, 11.0)]
+
+
+@pytest.mark.parametrize("unshared", [10, 100], ids=["before", "after the stated time"])
+def test_an_earlier_unsharing_hides_nothing_of_a_later_leg_from_its_carrier(tmp_path, unshared):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        now, gone = (it.chain.now_us - at(0)) // MINUTE_US, "member:utility:auditor"
+        it.run(op.bind_series("box", ["heat"], [*FOLLOWING, gone], replaces=True))
+        it.run(op.unshare_series("box", ["heat"], [gone]), time_us=at(now + unshared))
+        it.append(time_us=at(now + 200))
+        it.hand("maker", now + 60)
+        slot = max(slots(it.chain, "box", "heat"))
+        it.files.record(
+            {slot: [(at(now + after), value) for after, value in ((65, 9.0), (80, 5.0))]}
+        )
+        assert it.seen(MAKER) == [(now + 65, 9.0)]
+        it.rebuild()
+        assert it.seen(MAKER) == [(now + 65, 9.0)]
