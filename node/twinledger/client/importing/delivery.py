@@ -368,6 +368,14 @@ def incomplete(error: LedgerError, result: ImportResult) -> LedgerError:
     detail = f"it recorded {result.recorded}, and stopped at {error.summary.removesuffix('.')}"
     if error.code is Code.TWIN_EXISTS:
         detail += ". Either it is new, or this identity may not read it, which an import requires"
+    elif error.code is Code.BAD_READERS and not isinstance(error, Rejected):
+        detail += ". With --skip-refused it leaves out such samples"
+        return LedgerError(
+            Code.IMPORT_INCOMPLETE,
+            detail,
+            fields={"options": "skip_refused"},
+            next_step=error.next_step,
+        )
     elif isinstance(error, Rejected):
         detail += ". With --skip-refused it leaves out what the ledger rejects"
         return LedgerError(Code.IMPORT_INCOMPLETE, detail, fields={"options": "skip_refused"})

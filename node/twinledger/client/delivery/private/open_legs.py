@@ -15,6 +15,7 @@ from twinledger.client.delivery.private.sorting import Refusal, picked
 from twinledger.client.sending.trusted import trusted_answers
 from twinledger.client.sending.write_terms import Binding, KnownTerms
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import write_terms_pb2 as pb
 
@@ -45,9 +46,10 @@ class LegScreen:
             zip(earliest_us, await _ask(self._session, asked, self._seconds), strict=True)
         )
         kept, refused = [], list[Refusal]()
+        member = self._session.identity.member if self._session.identity else ""
         for run in runs:
             legs = known.twins[run.twin_id].series[run.series].first_legs
-            barred = [*_barred(run, legs, answers)]
+            barred = [*_barred(run, legs, answers, member)]
             refused += [Refusal(picked(run, indexes), error) for indexes, error in barred]
             if not barred:
                 kept.append(run)
@@ -73,13 +75,13 @@ class LegScreen:
 
 
 def _barred(
-    run: Run, legs: Sequence[Binding], answers: dict[_Leg, pb.OpenLeg]
+    run: Run, legs: Sequence[Binding], answers: dict[_Leg, pb.OpenLeg], member: str
 ) -> Iterator[tuple[list[int], LedgerError]]:
     for leg in legs:
         if answer := answers.get((run.twin_id, run.series, leg.number)):
             span = range(leg.from_us, min(leg.to_us, answer.before_us))
             if indexes := [at for at, it in enumerate(run.samples.times_us) if it in span]:
-                yield indexes, _error(run, leg, span.stop, is_certain=answer.is_certain)
+                yield indexes, _error(run, leg, span.stop, member, is_certain=answer.is_certain)
 
 
 async def _ask(
@@ -103,7 +105,7 @@ async def _answer_of(
     return answer.legs
 
 
-def _error(run: Run, leg: Binding, before_us: int, *, is_certain: bool) -> LedgerError:
+def _error(run: Run, leg: Binding, before_us: int, member: str, *, is_certain: bool) -> LedgerError:
     readers, before = " ".join(leg.custodians), Timestamp(before_us).isoformat()
     reason = (
         "another member owned the twin then"
@@ -114,8 +116,14 @@ def _error(run: Run, leg: Binding, before_us: int, *, is_certain: bool) -> Ledge
         f"{readers} would get the samples of {run.twin_id}'s {run.series} from before {before}"
         f" as its custodian, but {reason}"
     )
+    command = Step.UNSHARE_CONTENT.inline(
+        twin=run.twin_id,
+        content_name=run.series,
+        subject=[*leg.custodians],
+        profile="PROFILE" if member == leg.owner else "THEIR_PROFILE",
+    )
     step = (
-        f"Leave them out. Or have {leg.owner} run `twin unshare {run.twin_id} {run.series}"
-        f" {readers}`, which takes all its legs from it, and send them again."
+        f"Leave them out. Or have {leg.owner} run {command}, which takes all its legs from"
+        f" {readers}, and send them again."
     )
     return LedgerError(Code.BAD_READERS, detail, next_step=step)
