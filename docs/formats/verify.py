@@ -1245,8 +1245,8 @@ def series_state(state):
     record, bindings = decoded(item["leaf"]["record"]), {}
     for number, items in enumerate(record["bindings"]):
         fields = dict(zip(f"{BINDING} {LEG * (len(items) > 11)}".split(), items, strict=True))
-        it = SimpleNamespace(**fields, number=number)
-        it.last_us = max(it.to_us, fields.get("handed_us", 0)) + LEAD_US
+        it = SimpleNamespace(**{"custodian": "", "handed_us": 0} | fields, number=number)
+        it.last_us = max(it.to_us, it.handed_us) + LEAD_US
         it.collection = domain("collection", encoded(items[:3]))[:16].hex()
         it.slot = state["number"] << 24 | record["number"] << 13 | number << 5
         bindings[it.slot] = it
@@ -1293,6 +1293,17 @@ def series_of(claim):
     return it
 
 
+def narrowed_last_us(it, bindings):
+    later = [each for each in bindings[it.number + 1 :] if each.begun >= it.closed]
+    others = [each for each in later if each.custodian != it.custodian]
+    starts = [each.from_us for each in others if it.from_us <= each.from_us < each.to_us]
+    to_us = min([it.to_us, *starts])
+    if not (it.closed and it.custodian and to_us < it.to_us):
+        return it.last_us
+    times = [each.handed_us for each in later if each.handed_us and each.begun <= each.ended]
+    return max(to_us, min([it.last_us - LEAD_US, *times])) + LEAD_US
+
+
 def spans_of(it, withheld):
     """Returns each binding that is shown, with its hours since 1970."""
     spans, hidden = [], []
@@ -1304,7 +1315,8 @@ def spans_of(it, withheld):
             it.gaps.add("erased")
         elif each.number in withheld:
             hidden.append(each.number)
-            it.gaps.add("private")
+            if first_us <= narrowed_last_us(each, [*it.bindings.values()]):
+                it.gaps.add("private")
         else:
             spans.append((each, range(first_us // HOUR_US, last_us // HOUR_US + 1)))
     must(hidden == withheld)

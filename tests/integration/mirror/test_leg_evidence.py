@@ -48,16 +48,28 @@ def record(mirror, twin_id, samples):
     as_admin(mirror, lambda it: it.twins.record(twin_id, timed))
 
 
-def rented(mirrors, twin_id, early=(), minutes=(30, 247), model="Lift", *, is_bound_late=False):
-    """Makes a twin whose logger is read on return, apart from some `early` readings."""
+def readers_of(owner):
+    return ["custodian", f"member:{owner.member}", f"member:{owner.member}:auditor"]
+
+
+def rented(
+    mirrors, twin_id, early=(), minutes=(30, 247), model="Lift", *, is_bound_late=False, then=()
+):
+    """Makes a twin whose logger is read on return, apart from some `early` readings.
+
+    One whose readers change `then` has a collection of its own, where no other twin raises doubt.
+    """
     owner, carrier = mirrors
     reading = op.rule(f"member:{carrier.member}", [Permission.READ, Permission.WRITE])
     write(owner, op.create_twin(twin_id, model=model), op.put_rule(twin_id, reading))
-    binding = op.bind_series(twin_id, ["load"], ["custodian", f"member:{owner.member}"])
+    keep_days = 30_000 + next(_NUMBERS) if then else 0
+    binding = op.bind_series(twin_id, ["load"], readers_of(owner), keep_days=keep_days)
     if not is_bound_late:
         write(owner, binding)
     if early:
         record(owner, twin_id, early)
+    for operation in then:
+        write(owner, operation)
     authors = [it.layout.identity(it.admin) for it in mirrors]
     for minute, (giver, receiver) in zip(minutes, cycle([mirrors, mirrors[::-1]])):
         time = Timestamp(NINE_US + minute * MINUTE_US)
@@ -115,6 +127,22 @@ def test_a_custodian_gets_all_of_its_leg_and_no_doubt_that_can_be_ruled_out(mirr
     assert text.startswith("PROVEN IN PART")
     assert "may exist." in text
     assert "MISSING" not in text
+
+
+@pytest.mark.parametrize("change", ["unshared", "shared"])
+def test_a_change_of_readers_before_the_hand_over_leaves_no_gap_in_a_leg(
+    mirrors, verifiers, change
+):
+    owner, carrier = mirrors
+    for twin_id, early in ((change, ()), (f"{change}-early", [(100, RIVALS)])):
+        sharing = op.bind_series(
+            twin_id, ["load"], readers_of(owner), keep_days=29_000, replaces=True
+        )
+        unsharing = op.unshare_series(twin_id, ["load"], [f"member:{owner.member}:auditor"])
+        rented(mirrors, twin_id, early, then=[sharing if change == "shared" else unsharing])
+        text = verdict(verifiers, owner, carrier, twin_id)
+        assert "41 minutes in all" in text
+        assert ("IN PART" in text) == bool(early)
 
 
 def test_a_custodian_gets_evidence_while_its_leg_and_the_excursion_go_on(mirrors, verifiers):

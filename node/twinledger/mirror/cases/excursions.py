@@ -34,7 +34,7 @@ from twinledger.proofs.excursions.readings import READINGS_MAX, Reading, encode_
 from twinledger.proofs.excursions.withheld import is_younger, overhang_keys
 from twinledger.proofs.series.scope import Scope as Hours
 from twinledger.twins.custody import custody_key, entry_key
-from twinledger.twins.private.bindings import SeriesBinding
+from twinledger.twins.private.bindings import SeriesBinding, narrowed
 from twinledger.twins.rules.binding import followed_key
 from twinledger.twins.rules.deciding import leaf_keys
 from twinledger.twins.rules.records import (
@@ -224,8 +224,9 @@ class _Building:
         bindings, start_us = proof.series.record.bindings if proof.series else (), self._start_us
         own = [it.begun for it in bindings if it.from_us <= start_us <= it.to_us]
         self._first_heights += sorted(own)[:1]
+        cut = narrowed(bindings)
         for number in claim.withheld if isinstance(claim, SeriesClaim) else ():
-            self._add_empty_overhang(bindings[number])
+            self._add_empty_overhang(cut[number])
 
     def _add_empty_overhang(self, binding: SeriesBinding) -> None:
         """Proves that other readers got no sample from after their period, if that is so."""

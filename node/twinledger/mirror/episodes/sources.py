@@ -187,22 +187,13 @@ def _is_double(view: View, model_id: str, key: str) -> bool:
     return False
 
 
-def _hidden_until_us(series: Bound, position: int) -> int:
-    """Returns the end of a hidden binding. A hand-over leaves that of a closed one as it was."""
-    it = series.bindings[position]
-    later = (series.bindings[at] for at in series.readable if at > position)
-    legs_us = (each.from_us for each in later if each.custodian and each.to_us > it.from_us)
-    return min([it.to_us, *legs_us]) if it.closed and not it.erased else it.to_us
-
-
 def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
     """Yields the periods of a private series that a view's reader cannot have, with the reason."""
     for position, it in enumerate(series.bindings):
         if it.from_us >= it.to_us:
             continue
         if position not in series.readable:
-            if it.from_us < (to_us := _hidden_until_us(series, position)):
-                yield it.from_us, to_us, f"the readings are {'erased' if it.erased else 'private'}"
+            yield it.from_us, it.to_us, f"the readings are {'erased' if it.erased else 'private'}"
         elif it.keep_days:
             to_us = min(it.to_us, first_kept_day(it.keep_days, view.visibility.time_us) * DAY_US)
             name = it.collection

@@ -156,7 +156,8 @@ class SeriesDraft:
         withheld = tuple([it.number for it in kept if it not in spans])
         has_public = with_public and self._show_public(scope)
         if every and not has_public and all(map(self._has_expired, spans)):
-            code = Code.SERIES_IS_PRIVATE if withheld else Code.SERIES_ERASED
+            hides = any(it.number in withheld and it.from_us < it.hides_to_us for it in kept)
+            code = Code.SERIES_IS_PRIVATE if hides else Code.SERIES_ERASED
             raise LedgerError(code, self._name)
         ids = {each.binding.collection for each in spans}
         days = day_scopes(spans, [Collection.decode(self.show(collection_key(it))) for it in ids])

@@ -154,7 +154,9 @@ def disclosed_spans(claim: SeriesClaim, spans: Iterable[Span], gaps: list[Gap]) 
             gaps.append(Gap(GapKind.ERASED, span.from_us, span.to_us))
         elif span.number in claim.withheld:
             withheld.append(span.number)
-            gaps.append(Gap(GapKind.PRIVATE, span.from_us, span.to_us, is_makers_word=True))
+            if span.from_us < span.hides_to_us:
+                gap = Gap(GapKind.PRIVATE, span.from_us, span.hides_to_us, is_makers_word=True)
+                gaps.append(gap)
         else:
             disclosed.append(span)
     require(tuple(withheld) == claim.withheld, "it withholds a binding that its period lacks")

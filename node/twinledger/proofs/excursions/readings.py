@@ -29,7 +29,7 @@ from twinledger.proofs.series.excerpts import require
 from twinledger.proofs.series.gaps import Gap, GapKind
 from twinledger.proofs.series.result import ProvenSeries
 from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.private.bindings import private_leaf_key, private_twin_key
+from twinledger.twins.private.bindings import narrowed, private_leaf_key, private_twin_key
 from twinledger.twins.records import Origin
 from twinledger.twins.series.corrections import CORRECTIONS, Correction
 from twinledger.twins.series.range_totals import Totals
@@ -147,9 +147,11 @@ def check_readings(claim: ExcursionClaim, records: Records, head: Checkpoint) ->
 
 
 def _add_gaps(it: Readings, private: ProvenSeries, claim: ExcursionClaim, records: Records) -> None:
-    withheld = [private.record.bindings[number] for number in claim.private[0].withheld]
+    recorded, numbers = private.record.bindings, claim.private[0].withheld
+    withheld = [it for number, it in enumerate(narrowed(recorded)) if number in numbers]
     whole, values = (claim.from_us, claim.to_us), records.last.values
-    keys = {key for each in withheld for key in overhang_keys(each, whole)}
+    either = [*withheld, *(recorded[number] for number in numbers)]
+    keys = {key for each in either for key in overhang_keys(each, whole)}
     days = {key: values.pop(key) for key in keys if key in values}
     it.from_us, it.to_us = shown = shown_period(withheld, whole, [us for us, _ in it.current])
     faults = [each for each in private.gaps if each.kind not in (GapKind.PUBLIC, GapKind.PRIVATE)]

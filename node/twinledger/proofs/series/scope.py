@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.segments.tree import meets
-from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
+from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding, narrowed
 from twinledger.twins.private.collections import Collection
 from twinledger.twins.private.keys import ALL_HOURS, HOURS, KeyParts
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
@@ -18,13 +18,18 @@ DETAILS: Final = ("totals", "hours", "samples")
 
 
 class Span(NamedTuple):
-    """A binding, its number and slot, and the part of a period in which it can have samples."""
+    """A binding, its number and slot, and the part of a period in which it can have samples.
+
+    Attributes:
+        hides_to_us: The end of the gap that it leaves if it is withheld; `to_us` or earlier.
+    """
 
     number: int
     slot: int
     binding: SeriesBinding
     from_us: int
     to_us: int
+    hides_to_us: int
 
     def hours(self, day: int) -> int:
         """Returns its hours of a day, as bits."""
@@ -79,12 +84,14 @@ class Scope(NamedTuple):
 
     def spans(self, record: PrivateSeries, twin_number: int) -> Iterator[Span]:
         """Yields the span of each binding that can have samples in the period."""
-        for number, it in enumerate(record.bindings):
+        pairs = zip(record.bindings, narrowed(record.bindings), strict=True)
+        for number, (it, cut) in enumerate(pairs):
             from_us = max(self.from_us, it.from_us)
             to_us = min(self.to_us, it.reach_us + SAMPLE_LEAD_US_MAX + 1)
             if from_us < to_us:
                 slot = KeyParts(twin_number, record.number, number).key
-                yield Span(number, slot, it, from_us, to_us)
+                hides_to_us = min(to_us, cut.reach_us + SAMPLE_LEAD_US_MAX + 1)
+                yield Span(number, slot, it, from_us, to_us, hides_to_us)
 
 
 def day_scopes(spans: list[Span], collections: Iterable[Collection]) -> list[DayScope]:

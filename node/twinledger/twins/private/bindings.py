@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import lru_cache
 from typing import Any, Final
 
@@ -122,6 +123,28 @@ class SeriesBinding:
     def to_json(self) -> Any:
         """Returns its JSON form, which has the fields about custody only for a leg."""
         return record_to_json(self, without=() if self.custodian else _LEG_FIELDS)
+
+
+def narrowed(bindings: Sequence[SeriesBinding]) -> tuple[SeriesBinding, ...]:
+    """Returns a series' bindings, each closed leg ending where the next custodian's begins.
+
+    No hand-over moves the end of a closed leg, whose record so seems to cover the later ones.
+    This tells readers where samples can be. Which samples count depends on the record alone.
+    """
+    return tuple(
+        _narrowed(it, bindings[after:]) if it.closed and it.custodian and not it.erased else it
+        for after, it in enumerate(bindings, 1)
+    )
+
+
+def _narrowed(it: SeriesBinding, rest: Sequence[SeriesBinding]) -> SeriesBinding:
+    to_us, reach_us = it.to_us, it.reach_us
+    for each in (each for each in rest if each.begun >= it.closed):
+        if each.custodian != it.custodian and it.from_us <= each.from_us < each.to_us:
+            to_us = min(to_us, each.from_us)
+        if each.handed_us and each.begun <= each.ended:  # the time of a block from `closed` on
+            reach_us = min(reach_us, each.handed_us)
+    return replace(it, to_us=to_us, handed_us=reach_us, ended=it.closed) if to_us < it.to_us else it
 
 
 def reads_collection(caller: IdentityRecord, it: Collection | None) -> bool:

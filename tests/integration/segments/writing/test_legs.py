@@ -7,10 +7,12 @@ from datetime import timedelta
 import pytest
 
 from tests.integration.segments.writing.looking import refused, values
+from tests.support.cli.user import User
 from twinledger.client import Code, LedgerError, Permission, connect
 from twinledger.client import operations as op
 from twinledger.client.private_series.transport import SegmentTransport
 from twinledger.connectors import Outbox, Reading
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.node.services import open_legs
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.v1.write_terms_pb2 import AskedLeg, FindOpenLegsRequest
@@ -53,6 +55,22 @@ def test_the_last_custodian_sends_a_whole_trip_and_gets_only_its_own_leg(site, c
     assert values(clinic, twin) == [6, 5, 4, 3, 2]
 
 
+def test_an_earlier_unsharing_leaves_a_carrier_no_gap_and_its_latest_sample(
+    site, clinic, twin, ago
+):
+    clinic.twins.record(twin, {"pulse": [(ago(1), 1)]}, readers=["custodian", "member:insurer"])
+    clinic.content.unshare(twin, "pulse", ["member:insurer"])
+    hand(site, twin, "clinic", "maker", None)
+    site.advance(timedelta(hours=2))
+    clinic.twins.record(twin, {"pulse": [(site.now, 2)]})
+    carrier = site.client("maker")
+    samples = carrier.twins.samples(twin, "pulse", start=site.now - timedelta(minutes=30))
+    assert ([*samples.values], [*samples.gaps]) == ([2], [])
+    assert carrier.twins.get(twin).latest == {"pulse": 2}
+    (gap,) = carrier.twins.samples(twin, "pulse").gaps
+    assert gap.kind == "private"
+
+
 def sell(site, twin, seller, buyer):
     site.client(seller).access.transfer(twin, buyer, authors=admins(site, seller, buyer))
 
@@ -92,7 +110,7 @@ def test_no_former_owner_gets_the_time_of_an_earlier_one_as_its_leg(site, twin, 
         owner.send(owner.sign(for_custodian(twin)))
     with pytest.raises(LedgerError, match=r"BAD_READERS.*another member owned") as caught:
         owner.twins.record(twin, {"pulse": trip}, readers=["custodian"])
-    assert f"twin unshare {twin} pulse member:insurer`" in caught.value.next_step
+    assert f"twin unshare {twin} pulse member:insurer " in caught.value.next_step
     assert "samples not recorded: 3" in str(caught.value)
     owner.twins.record(twin, {"pulse": trip[1:]})
     assert values(site.client("insurer"), twin) == [2]
@@ -101,6 +119,18 @@ def test_no_former_owner_gets_the_time_of_an_earlier_one_as_its_leg(site, twin, 
     assert sorted(values(owner, twin)) == [1, 2, 3]
     with refused(Code.SERIES_IS_PRIVATE):
         site.client("insurer").twins.samples(twin, "pulse")
+
+
+def test_the_command_line_advises_an_unsharing_after_which_the_samples_pass(
+    site, twin, trip, tmp_path
+):
+    (file := tmp_path / "trip.csv").write_text(f"time,pulse\n{trip[0][0].isoformat()},1\n")
+    access = "--profile", site.profile_file("maker/admin")
+    loading = "import", file, "--twin", twin, "--yes", *access
+    site.client("maker").submit(for_custodian(twin))
+    User().follow(Step.UNSHARE_CONTENT, User().fail("BAD_READERS", *loading))
+    User().type(*loading)
+    assert values(site.client("maker"), twin) == [1]
 
 
 def test_an_outbox_that_may_not_read_the_twin_sets_only_such_readings_aside(

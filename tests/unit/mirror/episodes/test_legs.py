@@ -12,6 +12,9 @@ from tests.support.mirror.episodes import Watched, at
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms.access import sees_private
+from twinledger.mirror.reading.sql import bindings
+from twinledger.mirror.reading.sql.lookups import Moment
+from twinledger.mirror.reading.sql.private import latest
 
 
 class Carried(Watched):
@@ -102,3 +105,9 @@ def test_an_earlier_unsharing_hides_nothing_of_a_later_leg_from_its_carrier(tmp_
         assert it.seen(MAKER) == [(now + 65, 9.0)]
         it.rebuild()
         assert it.seen(MAKER) == [(now + 65, 9.0)]
+        it.append(time_us=at(now + 300))
+        it.files.record({slot: [(at(now + 290), 4.0)]})
+        it.settle()
+        with it.view(MAKER.identity) as view:
+            ((_, last),) = latest.merged(Moment.of(view), bindings.of_twin(view, "box"), [])
+        assert last.value == 4.0

@@ -24,7 +24,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs.series.gaps import GapKind, merged
 from twinledger.segments.tree import Excerpt
-from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.twins.private.bindings import PrivateSeries, narrowed
 from twinledger.twins.private.collections import first_kept_day
 from twinledger.twins.private.days import SegmentEntry
 from twinledger.twins.private.keys import split_key
@@ -151,7 +151,7 @@ class _Reading:
     ) -> None:
         """Raises if a period that cannot be read may have a later sample."""
         name, now_us = f"{record.name} of {self.twin.id}", self.calls.session.time.now_us
-        for number, it in reversed([*enumerate(record.bindings)]):
+        for number, it in reversed([*enumerate(narrowed(record.bindings))]):
             if it.reach_us <= time_us and it is not record.latest:
                 continue
             is_later = is_public or it.from_us > time_us

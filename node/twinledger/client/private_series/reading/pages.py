@@ -27,7 +27,7 @@ from twinledger.proofs.claims import DayProof, SegmentProof, SeriesClaim
 from twinledger.proofs.series.gaps import Gap, GapKind, merged
 from twinledger.proofs.series.result import ProvenSeries
 from twinledger.proofs.series.scope import Scope
-from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
+from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding, narrowed
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 _PAGE_BYTES_MAX: Final = 1 << 30
@@ -107,7 +107,7 @@ class SeriesPages:
     async def _read(
         self, check: _Check[Page], from_us: int, to_us: int, detail: str
     ) -> AsyncIterator[Page]:
-        bindings = [it for each in self._several or [self.record] for it in each.bindings]
+        bindings = [it for each in self._several or [self.record] for it in narrowed(each.bindings)]
         readers = {reader for each in bindings for reader in each.readers}
         hours = (to_us - from_us) // HOUR_US
         while from_us < to_us:

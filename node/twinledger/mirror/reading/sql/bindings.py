@@ -28,6 +28,7 @@ from twinledger.twins.private.bindings import (
     find_binding,
     find_private_series,
     find_private_twin,
+    narrowed,
 )
 from twinledger.twins.private.keys import BINDING_SHIFT, SERIES_SHIFT, TWIN_SHIFT
 
@@ -40,7 +41,7 @@ class Bound(NamedTuple):
 
     Attributes:
         number: Its slots without their last `SERIES_SHIFT` bits.
-        bindings: Those that had begun at the view's height, as they are now.
+        bindings: Those that had begun at the view's height, as they are now, `narrowed`.
         readable: The positions of those that the reader may read, and this mirror holds.
     """
 
@@ -183,7 +184,8 @@ def needs_extra(view: View, bindings: Iterable[SeriesBinding]) -> bool:
 def _access(
     view: View, bindings: tuple[SeriesBinding, ...]
 ) -> tuple[tuple[SeriesBinding, ...], tuple[int, ...]]:
-    begun, lake = tuple(each for each in bindings if each.begun <= view.height), view.lake_access
+    begun = narrowed([each for each in bindings if each.begun <= view.height])
+    lake = view.lake_access
     return begun, tuple(
         position
         for position, each in enumerate(begun)

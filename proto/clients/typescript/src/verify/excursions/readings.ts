@@ -7,7 +7,7 @@ import { VALUES_MAX } from "../bundle.js";
 import { decodeLeaf } from "../claims/records.js";
 import { checkSamples, HOUR_US, type Sample, sampleBytes, totalsIn } from "../claims/totals.js";
 import type { Checkpoint, Correction, ProvenTotals } from "../result.js";
-import { need } from "../series/records.js";
+import { narrowed, need } from "../series/records.js";
 import { countedTotals, type Gap } from "../series/result.js";
 import { checkSeries } from "../series/series.js";
 import { decodeStateProof, verifyLeaf } from "../trees.js";
@@ -41,10 +41,11 @@ export function checkReadings(claim: Claim, records: Records, head: Checkpoint):
 }
 
 function gapsOf(claim: Claim, { last }: Records, all: readonly Gap[], current: readonly Sample[]) {
-  const withheld = bindingsOf(claim).filter((_, at) =>
-    claim.private[0]?.withheld.includes(BigInt(at)),
-  );
-  const keys = new Set(withheld.flatMap((it) => overhangKeys(it, claim)));
+  const isWithheld = (_: unknown, at: number) => claim.private[0]?.withheld.includes(BigInt(at));
+  const recorded = bindingsOf(claim);
+  const withheld = narrowed(recorded).filter(isWithheld);
+  const either = [...withheld, ...recorded.filter(isWithheld)];
+  const keys = new Set(either.flatMap((it) => overhangKeys(it, claim)));
   const days = new Map(
     [...keys].filter((key) => last.values.has(key)).map((key) => [key, take(last, key)]),
   );

@@ -38,6 +38,23 @@ export interface Slot {
   readonly binding: SeriesBinding;
 }
 
+/** Returns the bindings, each closed leg ending where the next custodian's begins. */
+export function narrowed(bindings: readonly SeriesBinding[]): SeriesBinding[] {
+  return bindings.map((it, position) => {
+    if (!it.closed || !it.custodian || it.erased) return it;
+    let { toUs, handedUs = 0n } = it;
+    if (handedUs < toUs) handedUs = toUs;
+    for (const each of bindings.slice(position + 1).filter(({ begun }) => begun >= it.closed)) {
+      const follows = it.fromUs <= each.fromUs && each.fromUs < each.toUs;
+      if (follows && each.custodian !== it.custodian && each.fromUs < toUs) toUs = each.fromUs;
+      if (each.handedUs && each.begun <= each.ended && each.handedUs < handedUs) {
+        handedUs = each.handedUs;
+      }
+    }
+    return toUs < it.toUs ? { ...it, toUs, handedUs, ended: it.closed } : it;
+  });
+}
+
 export function need(condition: unknown, fault: string): asserts condition {
   if (!condition) fail("PROOF_STATE", fault);
 }

@@ -6,7 +6,7 @@ import type { ClaimOf, DayProof } from "../bundle.js";
 import { HOUR_US, parsePeriod, readTotals } from "../claims/totals.js";
 import type { Checkpoint, Totals } from "../result.js";
 import { DAY_US, DayContent, gap, keysOf, lastUs, periodOf, type Span, sumsUp } from "./days.js";
-import { need, Records } from "./records.js";
+import { narrowed, need, Records } from "./records.js";
 import type { CheckedSeries, Gap } from "./result.js";
 import { runs, Tally } from "./tally.js";
 
@@ -55,6 +55,7 @@ export function checkSeries(claim: SeriesClaim, head: Checkpoint): CheckedSeries
 
 function disclosedSpans(claim: SeriesClaim, { slots }: Records, gaps: Gap[]): Span[] {
   const [spans, withheld]: [Span[], number[]] = [[], []];
+  const cut = narrowed(slots.map((it) => it.binding));
   for (const slot of slots) {
     const [startUs, endUs] = [slot.binding.fromUs, lastUs(slot.binding) + 1n];
     const fromUs = startUs > claim.fromUs ? startUs : claim.fromUs;
@@ -63,7 +64,9 @@ function disclosedSpans(claim: SeriesClaim, { slots }: Records, gaps: Gap[]): Sp
     if (slot.binding.erased) gaps.push(gap("erased", span));
     else if (claim.withheld.includes(BigInt(slot.number))) {
       withheld.push(slot.number);
-      gaps.push(gap("private", span, { isMakersWord: true }));
+      const hidesToUs = lastUs(cut[slot.number] ?? slot.binding) + 1n;
+      const toUs = hidesToUs < span.toUs ? hidesToUs : span.toUs;
+      if (fromUs < toUs) gaps.push(gap("private", { fromUs, toUs }, { isMakersWord: true }));
     } else spans.push(span);
   }
   need(withheld.join() === claim.withheld.join(), "it withholds a binding that its period lacks");
