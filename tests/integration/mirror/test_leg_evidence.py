@@ -6,12 +6,12 @@ from itertools import count, cycle
 import pytest
 import requests
 
-from tests.support.cli.user import until
+from tests.support.cli.user import User, until
 from tests.support.clients.verifiers import verifiers as verifiers  # noqa: PLC0414
 from tests.support.execution.ruling import adopted
 from tests.support.mirror.acting import as_admin, companies, write
 from tests.support.proofs.files import ProofFile
-from twinledger.client import Permission
+from twinledger.client import Code, Ledger, LedgerError, Permission
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import MINUTE_US
@@ -150,6 +150,22 @@ def test_a_custodian_gets_evidence_while_its_leg_and_the_excursion_go_on(mirrors
     rented(mirrors, "kept", minutes=(260,))
     record(owner, "kept", [(300, 12.0), (315, 12.0)])
     assert "from 14:00 UTC on 2 March 2026" in verdict(verifiers, owner, carrier, "kept")
+
+
+def test_the_command_blames_a_mirror_that_is_behind_and_not_pruning(mirrors, monkeypatch, tmp_path):
+    owner, prove = mirrors[0], Ledger.prove
+    rented(mirrors, "lagging")
+    command = "twin", "evidence", "lagging", "--alarm", "overload", "--yes", *owner.where
+    owner.wait_for(as_admin(owner, lambda it: it.linearize()))
+
+    async def sealed_meanwhile(ledger, question, **options):
+        if question.kind == "series":
+            raise LedgerError(Code.PRUNED)
+        return await prove(ledger, question, **options)
+
+    monkeypatch.setattr(Ledger, "prove", sealed_meanwhile)
+    output = User().fail("HEIGHT_NOT_REACHED", *command, "--out", tmp_path / "proof")
+    assert "behind its node" in output
 
 
 def test_the_time_between_two_legs_is_said_to_be_withheld(mirrors, verifiers):
