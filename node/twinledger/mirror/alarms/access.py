@@ -12,7 +12,7 @@ from typing import Final
 
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.episodes.alarm_rows import Alarm
-from twinledger.mirror.episodes.sources import EXPIRED, Inputs, Source, inputs_of
+from twinledger.mirror.episodes.sources import EXPIRED, Inputs, Source, inputs_of, lost_periods
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.view import View
@@ -66,6 +66,17 @@ def sees_public(view: View, row: Alarm) -> bool:
     return reads_event(view, row) and (not is_guarded(inputs) or reads_figures(view, row))
 
 
+def unreadable(view: View, source: Source) -> list[tuple[int, int, str]]:
+    """Returns a source's lost periods, and those with hidden samples in the reader's own time.
+
+    A hand-over that states an earlier time leaves such samples, and so does a fast clock.
+    """
+    if (bound := source.bound) is None or not bound.hidden:
+        return [*source.lost]
+    key = unreadable, bound.number, view.height
+    return view.once(key, lambda: [*lost_periods(view, bound, with_overhangs=True)])
+
+
 def _withheld(view: View, source: Source) -> list[tuple[int, int, str]]:
     """Returns the lost periods whose samples the mirror may have used.
 
@@ -73,7 +84,7 @@ def _withheld(view: View, source: Source) -> list[tuple[int, int, str]]:
     """
     lake, hidden = view.lake_access, source.bound.hidden if source.bound else []
     has_more = lake is None or any(is_holder(it.readers, lake.member) for it in hidden)
-    return [it for it in source.lost if has_more or it[2] == EXPIRED]
+    return [it for it in unreadable(view, source) if has_more or it[2] == EXPIRED]
 
 
 def sees_private(view: View, row: Alarm) -> bool:

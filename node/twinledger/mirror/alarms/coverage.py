@@ -158,7 +158,8 @@ def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -
         inputs = access.inputs_for(view, twin_id, rule, version)
         if not inputs.condition.names:
             continue
-        own = {why for it in inputs.sources for _, _, why in it.lost if store.is_private}
+        sources = inputs.sources if store.is_private else ()
+        own = {why for it in sources for _, _, why in access.unreadable(view, it)}
         if not access.reads_inputs(view, twin_id, inputs):
             own = (
                 {"you may not read the rule's inputs"}

@@ -249,8 +249,9 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
         if inputs.condition.has_samples:
             it.cut_us = min(until_us, inputs.end_us)
         for source in inputs.sources if it.store is not view.connection else ():
-            lost += [(it, a, why, Lookup(source, b, END_US, False)) for a, b, why in source.lost]
-        if any(each.lost for each in inputs.sources) and track.backlog:
+            periods = access.unreadable(view, source)
+            lost += [(it, a, why, Lookup(source, b, END_US, False)) for a, b, why in periods]
+        if track.backlog and any(access.unreadable(view, each) for each in inputs.sources):
             it.blind = [(0, END_US, _UNDER_WAY)]  # its periods are the times of hidden samples
     following = nearest(view, [it[3] for it in lost], 1)  # a hidden value holds until then
     for (it, from_us, reason, _), later in zip(lost, following, strict=True):

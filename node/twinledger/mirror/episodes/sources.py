@@ -22,6 +22,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.models.records import find_model
 from twinledger.twins.numbers import double_if_equal
 from twinledger.twins.private.collections import find_collection, first_kept_day
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.rules.expressions import RELATED, related_path
 
 TARGETS_MAX: Final = 32
@@ -187,16 +188,34 @@ def _is_double(view: View, model_id: str, key: str) -> bool:
     return False
 
 
-def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
-    """Yields the periods of a private series that a view's reader cannot have, with the reason."""
+def lost_periods(
+    view: View, series: Bound, *, with_overhangs: bool = False
+) -> Iterator[tuple[int, int, str]]:
+    """Yields the periods of a private series that a view's reader cannot have, with the reason.
+
+    `with_overhangs` adds the time after a hidden period's end, if the mirror has samples there.
+    """
     for position, it in enumerate(series.bindings):
-        if it.from_us >= it.to_us:
-            continue
         if position not in series.readable:
-            yield it.from_us, it.to_us, f"the readings are {'erased' if it.erased else 'private'}"
+            to_us = _end_of_samples_us(view, series, position) if with_overhangs else it.to_us
+            if it.from_us < to_us:
+                yield it.from_us, to_us, f"the readings are {'erased' if it.erased else 'private'}"
         elif it.keep_days:
-            to_us = min(it.to_us, first_kept_day(it.keep_days, view.visibility.time_us) * DAY_US)
-            name = it.collection
+            kept_from_us = first_kept_day(it.keep_days, view.visibility.time_us) * DAY_US
+            to_us, name = min(it.reach_us, kept_from_us), it.collection
             record = view.once(("collection", name), partial(find_collection, view.state, name))
             if record and record.day_bits and max(it.from_us, record.first_day * DAY_US) < to_us:
                 yield it.from_us, to_us, EXPIRED
+
+
+def _end_of_samples_us(view: View, series: Bound, position: int) -> int:
+    """Returns the end of a binding, or that of its overhang. Neither tells a sample's time."""
+    it, lake = series.bindings[position], view.lake_access
+    if not (it.ended and lake and lake.is_installed and it.is_held_by(lake.member)):
+        return it.to_us
+    end_us = it.reach_us + SAMPLE_LEAD_US_MAX + 1
+    if any(each.from_us <= it.to_us and end_us <= each.to_us for each in series.hidden):
+        return it.to_us  # another reader's period covers it, which saves a query
+    samples = view.lake.samples([series.slot(position)], it.to_us, end_us, as_recorded=True)
+    query = f"SELECT 1 FROM {samples} LIMIT 1"  # noqa: S608 - only numbers and quoted paths
+    return end_us if view.lake.rows(query) else it.to_us

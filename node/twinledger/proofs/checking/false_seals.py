@@ -42,7 +42,8 @@ class Comparison:
     def __init__(self, day: int, key: int, binding: SeriesBinding) -> None:
         self._key, slot, part = key, slot_of(key), key & PART_MASK
         from_us = (day * HOURS + part) * HOUR_US
-        span = Span(split_key(key).binding, slot, binding, from_us, from_us + HOUR_US)
+        to_us = from_us + HOUR_US
+        span = Span(split_key(key).binding, slot, binding, from_us, to_us, to_us)
         self.scope = DayScope(day, binding.collection, [span])
         is_day = part == DAY_PART
         self.keys = [*range(slot, key + 1)] if is_day else [MISSING_KEY, key, slot | OMITTED_PART]

@@ -154,7 +154,7 @@ class SeriesPages:
         gaps = [it for it in page.gaps if it.is_makers_word]
         doubted = [it for it in gaps if it.kind is GapKind.MISSING or not is_own]
         lacking_us = sum(each.to_us - each.from_us for each in doubted)
-        bindings = (it for each in self._several or [self.record] for it in each.bindings)
+        bindings = (it for each in self._several or [self.record] for it in narrowed(each.bindings))
         lacked = [it for it in bindings if self.calls.lacks(node, it)]
         named = _as_missing(page.gaps, lacked) if lacked else page.gaps
         # Of pages with equal gaps, the later one has the segments of both.
