@@ -12,7 +12,9 @@ from typing import Final
 
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.episodes.alarm_rows import Alarm
-from twinledger.mirror.episodes.sources import EXPIRED, Inputs, Source, inputs_of, lost_periods
+from twinledger.mirror.episodes.losses import EXPIRED, hidden_overhangs
+from twinledger.mirror.episodes.sources import Inputs, Source, inputs_of
+from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.view import View
@@ -66,33 +68,36 @@ def sees_public(view: View, row: Alarm) -> bool:
     return reads_event(view, row) and (not is_guarded(inputs) or reads_figures(view, row))
 
 
-def unreadable(view: View, source: Source) -> list[tuple[int, int, str]]:
-    """Returns a source's lost periods, and those with hidden samples in the reader's own time.
+def unreadable(view: View, source: Source, head: Head) -> list[tuple[int, int, str]]:
+    """Returns the periods in which the private tables at a head may rest on unreadable samples."""
+    periods = [*source.lost]
+    periods += [  # until the keeper has deleted what rests on them
+        it[:3]
+        for it in source.overhangs
+        if head.height < it.height or head.time_us < max(it.expired_us, 1)
+    ]
+    if (bound := source.bound) and bound.hidden:
+        key = unreadable, bound.number, view.height
+        periods += view.once(key, lambda: [*hidden_overhangs(view, bound)])
+    return periods
 
-    A hand-over that states an earlier time leaves such samples, and so does a fast clock.
-    """
-    if (bound := source.bound) is None or not bound.hidden:
-        return [*source.lost]
-    key = unreadable, bound.number, view.height
-    return view.once(key, lambda: [*lost_periods(view, bound, with_overhangs=True)])
 
-
-def _withheld(view: View, source: Source) -> list[tuple[int, int, str]]:
+def _withheld(view: View, source: Source, head: Head) -> list[tuple[int, int, str]]:
     """Returns the lost periods whose samples the mirror may have used.
 
     A carrier's mirror never had the other legs, so a total over two of its own tells nothing.
     """
     lake, hidden = view.lake_access, source.bound.hidden if source.bound else []
     has_more = lake is None or any(is_holder(it.readers, lake.member) for it in hidden)
-    return [it for it in unreadable(view, source) if has_more or it[2] == EXPIRED]
+    return [it for it in unreadable(view, source, head) if has_more or it[2] == EXPIRED]
 
 
-def sees_private(view: View, row: Alarm) -> bool:
-    """Returns whether the reader may know of a row of the private tables."""
+def sees_private(view: View, row: Alarm, head: Head) -> bool:
+    """Returns whether the reader may know of a row of the private tables, which have a head."""
     if row.height > view.newest_height or not reads_event(view, row):
         return False
     inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
-    lost = (period for source in inputs.sources for period in _withheld(view, source))
+    lost = (period for source in inputs.sources for period in _withheld(view, source, head))
     return (
         reads_inputs(view, row.twin_id, inputs)
         and any(it.bound for it in inputs.sources)

@@ -159,7 +159,7 @@ def _blind_spots(view: View, store: Store, tracks: list[tuple[str, str, int]]) -
         if not inputs.condition.names:
             continue
         sources = inputs.sources if store.is_private else ()
-        own = {why for it in sources for _, _, why in access.unreadable(view, it)}
+        own = {why for it in sources for _, _, why in access.unreadable(view, it, store.head)}
         if not access.reads_inputs(view, twin_id, inputs):
             own = (
                 {"you may not read the rule's inputs"}

@@ -6,8 +6,6 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Final
 
-from sqlalchemy import Connection
-
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import TwinId
@@ -56,7 +54,7 @@ class _Subject:
     No reading ends an episode there, so it counts only up to its last one, like one that is open.
     """
 
-    store: Connection
+    store: Store
     track: Track
     inputs: Inputs | None = None
     blind: list[tuple[int, int, str]] = field(default_factory=list)
@@ -192,7 +190,7 @@ def episodes(
             for clear in it.clear():
                 if part := period.within(clear):
                     query = f"SELECT * {_NEAR} ORDER BY start_us DESC LIMIT {limit + 1:d}"
-                    rows = all_rows(it.store, query, *it.near(part))
+                    rows = all_rows(it.store.connection, query, *it.near(part))
                     spells += [_spell(it, episode_of(row), clear) for row in rows]
     spells.sort(key=lambda it: -it.start_us)
     page = paging.page(*split(spells, limit, lambda it: [it.start_us]))
@@ -222,7 +220,7 @@ def _subjects(
         for track in map(Track.of_row, all_rows(store.connection, query, *key)):
             refuse_when_late(view.connection)
             if view.visibility.whole or view.visibility.knows(TwinId(track.twin_id)):
-                subjects[track.twin_id] = _Subject(store.connection, track)
+                subjects[track.twin_id] = _Subject(store, track)
     if len(subjects) > TWINS_MAX:
         raise LedgerError(Code.ANSWER_TOO_LARGE, f"{rule} has over {TWINS_MAX:,} twins; name one")
     if not subjects and not warnings:
@@ -248,10 +246,12 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
         it.blind += [(until_us, END_US, "the rule has ended")] * bool(track.until_height)
         if inputs.condition.has_samples:
             it.cut_us = min(until_us, inputs.end_us)
-        for source in inputs.sources if it.store is not view.connection else ():
-            periods = access.unreadable(view, source)
+        for source in inputs.sources if it.store.is_private else ():
+            periods = access.unreadable(view, source, it.store.head)
             lost += [(it, a, why, Lookup(source, b, END_US, False)) for a, b, why in periods]
-        if track.backlog and any(access.unreadable(view, each) for each in inputs.sources):
+        if track.backlog and any(
+            access.unreadable(view, each, it.store.head) for each in inputs.sources
+        ):
             it.blind = [(0, END_US, _UNDER_WAY)]  # its periods are the times of hidden samples
     following = nearest(view, [it[3] for it in lost], 1)  # a hidden value holds until then
     for (it, from_us, reason, _), later in zip(lost, following, strict=True):
@@ -317,7 +317,7 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
         count = held_us = open_us = gap_us = 0
         for part in filter(None, (period.within(clear) for clear in it.clear())):
             for state, reason, number, sum_us, first_us, last_us, ended, gaps_us in all_rows(
-                it.store, query, *it.near(part, as_recorded=as_recorded)
+                it.store.connection, query, *it.near(part, as_recorded=as_recorded)
             ):
                 if state != State.HELD:
                     reasons.update([] if as_recorded else [reason])

@@ -88,9 +88,7 @@ class Listing(Protocol):
 
 def listings_of(view: View, stores: list[Store]) -> list[Listing]:
     """Returns the tables of a view."""
-    rows = [
-        PrivateRows(view, it.connection) if it.is_private else PublicRows(view) for it in stores
-    ]
+    rows = [PrivateRows(view, it) if it.is_private else PublicRows(view) for it in stores]
     return [Events(view, any(not it.is_private for it in stores)), *rows]
 
 
@@ -214,7 +212,7 @@ class PrivateRows:
     """The `episode_alarms` of the private file, which cannot be joined with the database."""
 
     view: View
-    store: Connection
+    store: Store
 
     def entries(self, where: AlarmFilter, position: Key | None, count: int) -> Iterator[Entry]:
         """Drops hidden rows before anything is counted or cut off, so they move no cursor."""
@@ -223,9 +221,14 @@ class PrivateRows:
 
     def heads(self, where: AlarmFilter, position: Key | None) -> Iterator[Entry]:
         """Yields all, since the newest of a group may be hidden."""
-        for it in _rows(self.store, where, position, []):
+        connection, head, _ = self.store
+        for it in _rows(connection, where, position, []):
             refuse_when_late(self.view.connection)
-            if it.row and self._fits(where, it.row) and access.sees_private(self.view, it.row):
+            if (
+                it.row
+                and self._fits(where, it.row)
+                and access.sees_private(self.view, it.row, head)
+            ):
                 yield it._replace(is_private=True)
 
     def total(self, where: AlarmFilter, most: int) -> tuple[int, bool]:

@@ -93,7 +93,7 @@ def _alarms(
 ) -> Iterator[tuple[RaisedAlarm, int]]:
     where, by_name = AlarmFilter(twin_id=twin.twin_id), defaultdict[str, list[Entry]](list)
     tables = listings_of(whole, [each for each in stores if not each.is_private])
-    tables += [PrivateRows(view, each.connection) for each in stores if each.is_private]
+    tables += [PrivateRows(view, each) for each in stores if each.is_private]
     for it in merged(islice(x.entries(where, None, _EXAMINED_MAX), _EXAMINED_MAX) for x in tables):
         if view.visibility.reads(twin.twin_id, f"{EVENTS}/{it.name}") and (
             it.row is None or it.is_private or access.sees_public(view, it.row)

@@ -43,11 +43,18 @@ def erase_former(view: View, store: Connection) -> None:
             store.execute(delete(episode_schema.alarms).filter_by(**key))
         if lost := [it[:2] for source in inputs.sources for it in source.lost]:
             _erase_alarms(store, key, lost)
+        for it in (each for source in inputs.sources for each in source.overhangs):
+            _erase_alarms(store, key, [it[:2]], it.height or END_US)
 
 
-def _erase_alarms(store: Connection, key: dict[str, Any], periods: list[tuple[int, int]]) -> None:
+def _erase_alarms(
+    store: Connection, key: dict[str, Any], periods: list[tuple[int, int]], height: int = END_US
+) -> None:
+    """Leaves those that were raised after a block."""
     alarms, end_us = episode_schema.alarms, max(it[1] for it in periods)
-    query = select(alarms).filter_by(**key).where(alarms.c.basis_us < end_us)
+    query = (
+        select(alarms).filter_by(**key).where(alarms.c.basis_us < end_us, alarms.c.height <= height)
+    )
     rows = map(Alarm._make, store.execute(query))
     gone = [(it.alarm_id,) for it in rows if any(it.rests_on(*each) for each in periods)]
     bulk.delete(store, alarms, gone)

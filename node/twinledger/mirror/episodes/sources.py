@@ -1,6 +1,6 @@
 """The properties and series that a rule reads for one twin. It ignores access rules."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -8,9 +8,9 @@ from typing import Any, Final, NamedTuple
 from twinledger.inputs.units import SAME, Conversion, conversion
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.conditions import Condition
+from twinledger.mirror.episodes.losses import Overhang, lost_overhangs, lost_periods
 from twinledger.mirror.episodes.pieces import END_US, State
 from twinledger.mirror.episodes.scanner import Reading, Unreadable
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
@@ -21,15 +21,12 @@ from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.records import find_model
 from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.private.collections import find_collection, first_kept_day
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.rules.expressions import RELATED, related_path
 
 TARGETS_MAX: Final = 32
 """The targets that one relationship may have had, and the parts of one property."""
 SOURCES_MAX: Final = 256
 PRUNED: Final = "the mirror lacks older blocks"
-EXPIRED: Final = "the readings have expired"
 _OTHER_UNIT: Final = Unreadable(State.FAILED, "a value cannot be converted to the rule's unit")
 
 
@@ -51,6 +48,7 @@ class Source:
         is_double: Whether the model makes doubles of its ints.
         bound: Its private part.
         lost: The periods of that part which the view cannot have, each with the reason.
+        overhangs: The time after those that the mirror has lost, where they may have had samples.
     """
 
     column: str
@@ -61,6 +59,7 @@ class Source:
     is_double: bool = False
     bound: Bound | None = None
     lost: tuple[tuple[int, int, str], ...] = ()
+    overhangs: tuple[Overhang, ...] = ()
 
     def reading(self, time_us: int, value: Any, height: int, version: int = 0) -> Reading:
         """Returns a value as the rule reads it. A private sample has no version."""
@@ -178,7 +177,8 @@ def _source(
     is_double = view.once((_is_double, model, key), partial(_is_double, view, model, key))
     bound = bindings.find(view, twin_id, key)
     lost = tuple(lost_periods(view, bound)) if bound else ()
-    return Source(column, twin_id, key, unit, eras, is_double, bound, lost)
+    overhangs = tuple(lost_overhangs(view, bound)) if bound else ()
+    return Source(column, twin_id, key, unit, eras, is_double, bound, lost, overhangs)
 
 
 def _is_double(view: View, model_id: str, key: str) -> bool:
@@ -186,36 +186,3 @@ def _is_double(view: View, model_id: str, key: str) -> bool:
         with suppress_codes(Code.MODEL_VIOLATION):
             return type(model.series_type(key.removeprefix(SERIES_PREFIX)).conform(1)) is float
     return False
-
-
-def lost_periods(
-    view: View, series: Bound, *, with_overhangs: bool = False
-) -> Iterator[tuple[int, int, str]]:
-    """Yields the periods of a private series that a view's reader cannot have, with the reason.
-
-    `with_overhangs` adds the time after a hidden period's end, if the mirror has samples there.
-    """
-    for position, it in enumerate(series.bindings):
-        if position not in series.readable:
-            to_us = _end_of_samples_us(view, series, position) if with_overhangs else it.to_us
-            if it.from_us < to_us:
-                yield it.from_us, to_us, f"the readings are {'erased' if it.erased else 'private'}"
-        elif it.keep_days:
-            kept_from_us = first_kept_day(it.keep_days, view.visibility.time_us) * DAY_US
-            to_us, name = min(it.reach_us, kept_from_us), it.collection
-            record = view.once(("collection", name), partial(find_collection, view.state, name))
-            if record and record.day_bits and max(it.from_us, record.first_day * DAY_US) < to_us:
-                yield it.from_us, to_us, EXPIRED
-
-
-def _end_of_samples_us(view: View, series: Bound, position: int) -> int:
-    """Returns the end of a binding, or that of its overhang. Neither tells a sample's time."""
-    it, lake = series.bindings[position], view.lake_access
-    if not (it.ended and lake and lake.is_installed and it.is_held_by(lake.member)):
-        return it.to_us
-    end_us = it.reach_us + SAMPLE_LEAD_US_MAX + 1
-    if any(each.from_us <= it.to_us and end_us <= each.to_us for each in series.hidden):
-        return it.to_us  # another reader's period covers it, which saves a query
-    samples = view.lake.samples([series.slot(position)], it.to_us, end_us, as_recorded=True)
-    query = f"SELECT 1 FROM {samples} LIMIT 1"  # noqa: S608 - only numbers and quoted paths
-    return end_us if view.lake.rows(query) else it.to_us

@@ -214,6 +214,7 @@ def signature(inputs: Inputs) -> dict[str, Any]:
     """Returns, as JSON values, all besides readings on which a twin's episodes depend."""
     eras = [[it.column, [era.version for era in it.eras]] for it in inputs.sources]
     lost = [[*period, it.column] for it in inputs.sources for period in it.lost]
+    lost += [[*each[:3], it.column] for it in inputs.sources for each in it.overhangs]
     return {"columns": eras, "doubt_us": inputs.doubt_us, "end_us": inputs.end_us, "lost": lost}
 
 

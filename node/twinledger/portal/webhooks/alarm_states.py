@@ -115,7 +115,8 @@ def changes_after(view: View, hook: Hook, marks: tuple[Mark, ...], *, caught_up:
         ready = [it for it in stores if it.head.height <= view.newest_height]
         pages = [(it, _page(it, marks[it.is_private])) for it in ready]
     items, now, complete = list[Change](), [*marks], True
-    for (_, head, is_private), page in pages:
+    for store, page in pages:
+        _, head, is_private = store
         sequences = {sequence for sequence, _ in page}
         for sequence, row in page:
             is_opening = sequence == row.opened_sequence
@@ -126,7 +127,7 @@ def changes_after(view: View, hook: Hook, marks: tuple[Mark, ...], *, caught_up:
             # Without figures it would tell nothing but the time at which a private episode ended.
             is_blank = turn is Turn.CHANGED and is_private and not hook.entry.private_values
             is_wanted = not is_blank and hook.is_for([row.twin_id])
-            if turn and is_wanted and _may_read(view, row, is_private=is_private):
+            if turn and is_wanted and _may_read(view, row, store):
                 items.append(Change(turn, row, is_private, tuple(now)))
         if len(page) == CHANGES_EXAMINED:
             complete = False
@@ -183,8 +184,10 @@ def _closed_height(view: View, row: Alarm) -> int:
     return view.scalar(query.filter_by(twin_id=row.twin_id, version=row.closed_version)) or 0
 
 
-def _may_read(view: View, row: Alarm, *, is_private: bool) -> bool:
-    return (access.sees_private if is_private else access.sees_public)(view, row)
+def _may_read(view: View, row: Alarm, store: Store) -> bool:
+    if store.is_private:
+        return access.sees_private(view, row, store.head)
+    return access.sees_public(view, row)
 
 
 def alarm_of(view: View, hook: Hook, row: Alarm, *, is_private: bool) -> RaisedAlarm:
@@ -208,20 +211,22 @@ def event_again(view: View, hook: Hook, cursor: StoredCursor, entry: SetAside) -
     if not (hook.has_states and hook.is_for([entry.twin or ""])):
         return Loss.UNWANTED
     turn = Turn((entry.type or "").partition(".")[2])
-    for row, is_private in [*_of_twin(view, entry.twin)]:
+    for row, store in [*_of_twin(view, entry.twin)]:
         is_same = entry.alarm_id in (row.alarm_id, _masked(row, cursor.salt))
-        if is_same and _may_read(view, row, is_private=is_private):
-            return _event(view, hook, cursor.salt, Change(turn, row, is_private, cursor.marks))
+        if is_same and _may_read(view, row, store):
+            return _event(
+                view, hook, cursor.salt, Change(turn, row, store.is_private, cursor.marks)
+            )
     return Loss.UNREADABLE
 
 
-def _of_twin(view: View, twin_id: str | None) -> Iterator[tuple[Alarm, bool]]:
+def _of_twin(view: View, twin_id: str | None) -> Iterator[tuple[Alarm, Store]]:
     with opened_stores(view) as stores:
         for store in stores:
             rows = store.connection.execute(
                 select(episode_schema.alarms).filter_by(twin_id=twin_id)
             )
-            yield from ((Alarm._make(it), store.is_private) for it in rows)
+            yield from ((Alarm._make(it), store) for it in rows)
 
 
 def _masked(row: Alarm, salt: str) -> str:

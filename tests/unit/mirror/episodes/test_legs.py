@@ -5,52 +5,16 @@ from contextlib import closing
 import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY
-from tests.support.execution.legs import FOLLOWING, handing
+from tests.support.execution.legs import FOLLOWING
 from tests.support.execution.protocol_3 import slots
 from tests.support.lengths import only_full
-from tests.support.mirror.episodes import Watched, ask, at
-from twinledger.client import Permission
+from tests.support.mirror.carried import Carried
+from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
-from twinledger.mirror.alarms import exposure
-from twinledger.mirror.alarms.access import sees_private
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.private import latest
-
-RULE, PEAK = "utility/rule", 77.125
-
-
-class Carried(Watched):
-    """The mirror of `who`. The maker carries the utility's box."""
-
-    def __init__(self, folder, who, keep_days=0):
-        super().__init__(folder / "mirror.sqlite", folder / "own", is_private=True, who=who)
-        self.run(op.bind_series("box", ["heat"], FOLLOWING, keep_days=keep_days))
-        self.adopt()
-
-    def hand(self, receiver, minutes):
-        operation, by = handing(self.chain, receiver, at(minutes), "box")
-        self.run(operation, by=by)
-        self.settle()
-
-    def log(self, samples):
-        """Sends each sample to the binding that takes its time."""
-        for minutes, value in samples:
-            every = slots(self.chain, "box", "heat").items()
-            (slot,) = (key for key, it in every if it.from_us <= at(minutes) < it.to_us)
-            self.files.record({slot: [(at(minutes), value)]})
-        self.settle()
-
-    def seen(self, reader):
-        """The start in minutes and the peak of each open alarm that a reader gets."""
-        alarms = self.alarms()
-        with self.view(reader.identity) as view:
-            shown = [each for each in alarms if sees_private(view, each)]
-        return [
-            (((it.start_us or it.recorded_start_us) - at(0)) // MINUTE_US, it.peak) for it in shown
-        ]
-
 
 ACROSS = [(40, 5.0), (50, 20.0), (60, 9.0), (75, 10.0), (85, 9.0), (90, 30.0), (110, 5.0)]
 WITHIN = [(40, 5.0), (60, 5.0), (65, 9.0), (80, 5.0), (85, 5.0), (90, 5.0)]
@@ -117,34 +81,3 @@ def test_an_earlier_unsharing_hides_nothing_of_a_later_leg_from_its_carrier(tmp_
         with it.view(MAKER.identity) as view:
             ((_, last),) = latest.merged(Moment.of(view), bindings.of_twin(view, "box"), [])
         assert last.value == 4.0
-
-
-@pytest.mark.parametrize("is_corrected", [False, True], ids=["as it is", "corrected"])
-def test_the_owners_mirror_tells_a_carrier_nothing_of_samples_from_before_a_late_hand_over(
-    tmp_path, is_corrected
-):
-    with closing(Carried(tmp_path, UTILITY)) as it:
-        it.log([(62, 4.0), (63, 4.0), (65, PEAK), (80, 5.0), (85, 5.0)])
-        if is_corrected:
-            it.change(65, PEAK, 4.5)
-        it.hand("maker", 60)
-        it.run(op.put_rule("box", op.rule("member:maker", [Permission.READ])))
-        later = (it.chain.now_us - at(0)) // MINUTE_US + 20
-        it.append(time_us=at(later + 30))
-        it.log([(later, 4.0), (later + 1, 4.0), (later + 5, 9.0), (later + 25, 4.0)])
-        assert it.seen(UTILITY)[-1:] == it.seen(MAKER) == [(later + 5, 9.0)]
-        for identity, is_told in ((UTILITY.identity, True), (MAKER.identity, False)):
-            spells = ask(it, exposure.episodes, RULE, "box", identity=identity)
-            total = ask(it, exposure.time_out_of_range, RULE, identity=identity)
-            assert (str(PEAK) in str(spells)) == (is_told and not is_corrected)
-            (twin,) = total.items
-            assert (twin.recorded_held_us or twin.held_us) == (35 if is_told else 20) * MINUTE_US
-
-
-def test_an_alarm_expires_with_samples_from_before_a_late_hand_over(tmp_path):
-    with closing(Carried(tmp_path, UTILITY, keep_days=5)) as it:
-        it.log([(62, 4.0), (63, 4.0), (65, PEAK), (80, 5.0), (85, 5.0)])
-        it.hand("maker", 60)
-        assert it.seen(UTILITY) == [(65, PEAK)]
-        it.settle(7 * 24 * 60)
-        assert it.alarms() == []

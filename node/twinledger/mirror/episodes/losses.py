@@ -1,0 +1,102 @@
+"""The periods of a private series that a reader cannot have, or that the mirror has lost.
+
+A binding can have samples after its end: a hand-over that states an earlier time leaves some, and
+so does a fast clock. That time is its *overhang*. The next binding has its own samples there too.
+"""
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final, NamedTuple
+
+from twinledger.ledger.limits import DAY_US
+from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.series.gaps import GapKind, omission_gap
+from twinledger.twins.private.bindings import SeriesBinding
+from twinledger.twins.private.collections import find_collection, first_kept_day
+from twinledger.twins.private.keys import ALL_HOURS
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+
+EXPIRED: Final = "the readings have expired"
+
+
+class Overhang(NamedTuple):
+    """One that the mirror has lost: with the block of `height`, or by expiry at `expired_us`."""
+
+    from_us: int
+    to_us: int
+    reason: str
+    height: int = 0
+    expired_us: int = 0
+
+
+def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
+    """Yields the periods of a private series that a view's reader cannot have, with the reason."""
+    for position, it in enumerate(series.bindings):
+        if position not in series.readable:
+            if it.from_us < it.to_us:
+                yield it.from_us, it.to_us, _why_hidden(it)
+        elif to_us := _end_of_expired_us(view, it, it.from_us, it.reach_us):
+            yield it.from_us, to_us, EXPIRED
+
+
+def lost_overhangs(view: View, series: Bound) -> Iterator[Overhang]:
+    """Yields the overhangs whose samples the mirror may have used, and may keep no longer."""
+    member = view.lake_access.member if view.lake_access else ""
+    for it in (each for each in series.bindings if each.ended and member):
+        if height := it.lost_by(member):
+            yield Overhang(it.to_us, _end_us(it), _why_hidden(it), height)
+        elif it.is_held_by(member) and (
+            to_us := _end_of_expired_us(view, it, it.to_us, _end_us(it))
+        ):
+            expired_us = ((to_us - 1) // DAY_US + it.keep_days + 1) * DAY_US
+            yield Overhang(it.to_us, to_us, EXPIRED, expired_us=expired_us)
+
+
+def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
+    """Yields those in which the mirror may hold samples that are not for the view's reader.
+
+    Their ends follow from the ledger, so they tell no sample's time.
+    """
+    if (lake := view.lake_access) is None or not lake.is_installed:
+        return
+    for position, it in enumerate(series.bindings):
+        if position in series.readable or not (it.ended and it.is_held_by(lake.member)):
+            continue
+        end_us = _end_us(it)
+        is_covered = any(
+            each.from_us <= it.to_us and end_us <= each.to_us for each in series.hidden
+        )
+        if not (is_covered or _is_surely_empty(view, it, series.slot(position))):
+            yield it.to_us, end_us, _why_hidden(it)
+
+
+def _is_surely_empty(view: View, it: SeriesBinding, slot: int) -> bool:
+    """Episodes outlast a lake that is repaired or made anew, so it must lack nothing there."""
+    lake, period = view.lake, (it.to_us, _end_us(it))
+    if lake.height < it.ended:
+        return False
+    for day, each in lake.omissions(it.collection, [slot], *period):
+        if omission_gap(each, day, ALL_HOURS).kind is GapKind.MISSING:
+            return False
+    samples = lake.samples([slot], *period, as_recorded=True)
+    return not lake.rows(f"SELECT 1 FROM {samples} LIMIT 1")  # noqa: S608 - numbers, quoted paths
+
+
+def _end_us(it: SeriesBinding) -> int:
+    return it.reach_us + SAMPLE_LEAD_US_MAX + 1
+
+
+def _why_hidden(it: SeriesBinding) -> str:
+    return f"the readings are {'erased' if it.erased else 'private'}"
+
+
+def _end_of_expired_us(view: View, it: SeriesBinding, from_us: int, to_us: int) -> int:
+    """Returns up to when a binding's samples of a period have expired; 0 if none can have."""
+    if not it.keep_days:
+        return 0
+    kept_from_us = first_kept_day(it.keep_days, view.visibility.time_us) * DAY_US
+    to_us, name = min(to_us, kept_from_us), it.collection
+    record = view.once(("collection", name), partial(find_collection, view.state, name))
+    has_any = record and record.day_bits and max(from_us, record.first_day * DAY_US) < to_us
+    return to_us if has_any else 0

@@ -1,0 +1,161 @@
+"""The alarms of samples after their binding's end, from a late hand-over or a fast clock."""
+
+import shutil
+from contextlib import closing
+
+import pytest
+
+from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.execution.legs import FOLLOWING
+from tests.support.mirror.carried import Carried
+from tests.support.mirror.episodes import ask, at
+from tests.support.mirror.lake import KeptLake
+from twinledger.client import Permission
+from twinledger.client import operations as op
+from twinledger.ledger.limits import MINUTE_US
+from twinledger.mirror.alarms import exposure, queries
+from twinledger.mirror.lake.checking import check_lake
+
+pytestmark = pytest.mark.slow
+
+RULE, PEAK, DAY = "utility/rule", 77.125, 24 * 60
+BRIEF = "when telemetry.heat > 8 for 2m then raise warm(telemetry.heat)"
+
+
+def now(it):
+    return (it.chain.now_us - at(0)) // MINUTE_US
+
+
+def let_maker_read(it):
+    it.run(op.put_rule("box", op.rule("member:maker", [Permission.READ])))
+
+
+def handed_late(it):
+    it.log([(62, 4.0), (63, 4.0), (65, PEAK), (80, 5.0), (85, 5.0)])
+    it.hand("maker", 60)
+    let_maker_read(it)
+    assert (knows(it, UTILITY), knows(it, MAKER)) == (True, False)
+
+
+def log_soon(it, peak=PEAK):
+    """Records a brief alarm within the next ten minutes."""
+    start = now(it)
+    it.log([(start + 2, 4.0), (start + 3, 4.0), (start + 4, peak), (start + 7, 5.0)])
+
+
+def knows(it, reader, *, settles=True):
+    """Returns whether an alarm or an episode tells the peak."""
+    options = {"identity": reader.identity, "settles": settles}
+    answers = ask(it, queries.page, **options), ask(it, exposure.episodes, RULE, "box", **options)
+    return str(PEAK) in str(answers)
+
+
+def is_stored(it):
+    it.settle()
+    return any(
+        PEAK in row
+        for name in ("episode_alarms", "episodes")
+        for row in it.stored(f"SELECT * FROM {name}")
+    )
+
+
+@pytest.mark.parametrize("is_corrected", [False, True], ids=["as it is", "corrected"])
+def test_the_owners_mirror_tells_a_carrier_nothing_of_samples_from_before_a_late_hand_over(
+    tmp_path, is_corrected
+):
+    with closing(Carried(tmp_path, UTILITY)) as it:
+        it.log([(62, 4.0), (63, 4.0), (65, PEAK), (80, 5.0), (85, 5.0)])
+        if is_corrected:
+            it.change(65, PEAK, 4.5)
+        it.hand("maker", 60)
+        it.run(op.put_rule("box", op.rule("member:maker", [Permission.READ])))
+        later = (it.chain.now_us - at(0)) // MINUTE_US + 20
+        it.append(time_us=at(later + 30))
+        it.log([(later, 4.0), (later + 1, 4.0), (later + 5, 9.0), (later + 25, 4.0)])
+        assert it.seen(UTILITY)[-1:] == it.seen(MAKER) == [(later + 5, 9.0)]
+        for identity, is_told in ((UTILITY.identity, True), (MAKER.identity, False)):
+            spells = ask(it, exposure.episodes, RULE, "box", identity=identity)
+            total = ask(it, exposure.time_out_of_range, RULE, identity=identity)
+            assert (str(PEAK) in str(spells)) == (is_told and not is_corrected)
+            (twin,) = total.items
+            assert (twin.recorded_held_us or twin.held_us) == (35 if is_told else 20) * MINUTE_US
+
+
+def test_an_alarm_expires_with_samples_from_before_a_late_hand_over(tmp_path):
+    with closing(Carried(tmp_path, UTILITY, keep_days=5)) as it:
+        it.log([(62, 4.0), (63, 4.0), (65, PEAK), (80, 5.0), (85, 5.0)])
+        it.hand("maker", 60)
+        assert it.seen(UTILITY) == [(65, PEAK)]
+        it.settle(7 * 24 * 60)
+        assert it.alarms() == []
+
+
+@pytest.mark.parametrize("loss", ["repaired", "made anew"])
+def test_a_carrier_is_told_nothing_more_while_the_lake_lacks_the_givers_samples(tmp_path, loss):
+    with closing(Carried(tmp_path, UTILITY)) as it:
+        handed_late(it)
+        folder = it.kept.lake.folder
+        it.kept.close()
+        if loss == "repaired":
+            for path in [*folder.rglob("*.parquet")]:
+                path.unlink()
+            assert check_lake(it.database, folder, repairs=True)
+        else:
+            shutil.rmtree(folder)
+        it.kept = KeptLake(it.files, folder.parent, UTILITY)
+        it.restart()
+        if loss == "made anew":
+            assert not knows(it, MAKER, settles=False)
+        it.kept.copies = dict.fromkeys(it.files.raw)
+        assert not knows(it, MAKER)
+        it.kept.copies = {}
+        it.settle(120)
+        assert (knows(it, UTILITY), knows(it, MAKER)) == (True, False)
+
+
+def test_nobody_is_told_of_expired_samples_while_their_alarm_is_still_stored(tmp_path):
+    with closing(Carried(tmp_path, UTILITY, keep_days=5)) as it:
+        handed_late(it)
+        it.kept.waited_us += 7 * DAY * MINUTE_US
+        assert not knows(it, MAKER, settles=False)
+        assert not knows(it, UTILITY, settles=False)
+
+
+@pytest.mark.parametrize("end", ["erased", "expired", "expired after its rule"])
+def test_the_alarm_of_a_fast_clock_goes_with_its_samples(tmp_path, end):
+    with closing(Carried(tmp_path, UTILITY, keep_days=5)) as it:
+        it.adopt(BRIEF, 2)
+        let_maker_read(it)
+        log_soon(it)
+        assert knows(it, UTILITY)
+        if end != "erased":
+            it.hand("maker", 60)
+        if end == "expired after its rule":
+            it.append(time_us=at(now(it) + 30))
+            it.settle()
+            it.slot("load")
+            it.adopt(BRIEF.replace("heat", "load"), 3)
+        assert is_stored(it)
+        if end == "erased":
+            it.run(op.erase_series("box", ["heat"]))
+        else:
+            it.append(time_us=at(now(it) + 30 * DAY))
+        it.kept.catch_up()
+        assert not knows(it, MAKER, settles=False)
+        assert not knows(it, UTILITY, settles=False)
+        assert not is_stored(it)
+
+
+def test_an_alarm_right_after_an_erasure_stays_also_when_its_rule_is_replaced(tmp_path):
+    with closing(Carried(tmp_path, UTILITY)) as it:
+        it.adopt(BRIEF, 2)
+        it.log([(62, 4.0)])
+        it.run(op.erase_series("box", ["heat"]))
+        it.run(op.bind_series("box", ["heat"], FOLLOWING))
+        log_soon(it)
+        assert knows(it, UTILITY)
+        it.append(time_us=at(now(it) + 30))
+        it.adopt(BRIEF.replace("8", "99"), 3)
+        it.settle()
+        it.settle(2 * DAY)
+        assert [peak for _, peak in it.seen(UTILITY)] == [PEAK]
