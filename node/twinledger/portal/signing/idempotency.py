@@ -49,8 +49,8 @@ PRAGMA user_version = {FORMAT};
 COMMIT;
 """
 _REMOVE: Final = "DELETE FROM requests WHERE key = ?"
-_BLANK: Final = """UPDATE requests SET fingerprint = substr(fingerprint, ?1 + 1)
-    WHERE rowid = ?2 AND signed = ?3 AND length(fingerprint) >= ?1"""
+_BLANK: Final = """UPDATE requests SET fingerprint = substr(fingerprint, ? + 1)
+    WHERE rowid = ? AND signed = ? AND length(fingerprint) >= ?"""
 _Statement: TypeAlias = tuple[str, Sequence[object]]
 
 
@@ -176,7 +176,7 @@ class Store:
     async def destroy_fingerprints(self, transactions: Sequence[tuple[int, bytes]]) -> None:
         """Overwrites the requests' hashes of some `next_transactions`. That of the route stays."""
         await asyncio.gather(
-            *(self._write((_BLANK, (_HASH_BYTES, *each))) for each in transactions)
+            *(self._write((_BLANK, (_HASH_BYTES, *each, _HASH_BYTES))) for each in transactions)
         )
 
     async def close(self) -> None:

@@ -28,10 +28,9 @@ _SPANS: Final = (
     f"SELECT first_segment, last_segment, first_key, last_key FROM loans WHERE {_OF_LOAN}"
 )
 _FORGET_OMISSIONS: Final = f"""DELETE FROM omissions
-    WHERE collection = ?1 AND day = ?2 AND segment BETWEEN ?3 AND ?4 AND code != '{UNDONE}'
-    AND (first_key >= ?5 AND last_key <= ?6 OR code != '{MISSING}' AND last_key >= ?5
-        AND first_key <= ?6 AND first_key | {PART_MASK} = last_key | {PART_MASK})"""
-"""A slot's refusal is taken whole, so it can reach beyond its loan."""
+    WHERE collection = ? AND day = ? AND segment BETWEEN ? AND ? AND code != '{UNDONE}'
+    AND (first_key >= ? AND last_key <= ? OR code != '{MISSING}' AND last_key >= ?
+        AND first_key <= ? AND first_key | {PART_MASK} = last_key | {PART_MASK})"""
 _ALL_KEYS: Final = (0, INT_MAX)
 
 
@@ -135,7 +134,7 @@ def _drop(work: Work, at: DayId, spans: Iterable[Sequence[int]]) -> None:
     whole, parts = list[int](), defaultdict[int, list[Omission]](list)
     with erasing.recounting(work, [at]):
         for first, last, *keys in spans:
-            manifest.run(_FORGET_OMISSIONS, *at, first, last, *keys)
+            _forget_omissions(work, at, (first, last), keys)
             if tuple(keys) == _ALL_KEYS:
                 whole += range(first, last + 1)
             else:
@@ -150,7 +149,7 @@ def _drop(work: Work, at: DayId, spans: Iterable[Sequence[int]]) -> None:
         for number in parts:  # pieces would split the refusal of a whole segment
             missing = Ranges(manifest.omissions(at, "segment = ? AND code = ?", number, MISSING))
             if not any(missing.outside(*key_range(manifest.entry(at, number).root))):
-                manifest.run(_FORGET_OMISSIONS, *at, number, number, *_ALL_KEYS)
+                _forget_omissions(work, at, (number, number), _ALL_KEYS)
                 whole.append(number)
         for number in whole:
             query = "UPDATE segments SET version = NULL, missed_us = NULL, retry_us = NULL"
@@ -159,6 +158,11 @@ def _drop(work: Work, at: DayId, spans: Iterable[Sequence[int]]) -> None:
         erasing.keep_rows(work, at, partial(_without, whole, ranges))
         manifest.set_day(at, checked_root=b"")
     work.changed.add(at)
+
+
+def _forget_omissions(work: Work, at: DayId, segments: Sequence[int], keys: Sequence[int]) -> None:
+    """A slot's refusal is taken whole, so it can reach beyond its loan."""
+    work.store.manifest.run(_FORGET_OMISSIONS, *at, *segments, *keys, *keys)
 
 
 def _without(whole: list[int], parts: dict[int, Ranges], table: pa.Table) -> pa.Table:

@@ -35,9 +35,9 @@ from twinledger.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, key_range
 from twinledger.twins.records import Origin
 
 _MARK_DAYS: Final = f"""INSERT INTO omissions
-    SELECT collection, day, 1, author, '{UNDONE}', ?1, ?1 | {PART_MASK}, {ALL_HOURS}
+    SELECT collection, day, 1, author, '{UNDONE}', ?, ? | {PART_MASK}, {ALL_HOURS}
     FROM days JOIN segments USING (collection, day)
-    WHERE collection = ?2 AND number = days.segments AND height > ?3"""
+    WHERE collection = ? AND number = days.segments AND height > ?"""
 
 
 def follow_other_chain(work: Work) -> None:
@@ -93,7 +93,7 @@ def _note_lost_erasures(work: Work, state: StateView) -> None:
         if named and named[2].collection == collection:
             if not named[2].is_held_by(work.member):
                 continue
-            manifest.run(_MARK_DAYS, slot, collection, named[2].begun)
+            manifest.run(_MARK_DAYS, slot, slot, collection, named[2].begun)
         manifest.run("DELETE FROM hidden WHERE collection = ? AND slot = ?", collection, slot)
 
 
