@@ -125,7 +125,10 @@ class Term:
             is_rest = any(each.episode.meets(*span) for each in self.corrected)
             is_claimed = is_rest or last_step >= self.since_step
             # Without further readings, the rest of a duration passes in block time.
-            known_us = now_us if last_step < step else it.episode.last_us
+            # What a correction has left of an alarm counts only up to its last reading.
+            earlier = (each.episode for each in self.corrected if each.episode.start_us < span[0])
+            is_held = last_step < step and not any(each.meets(*span) for each in earlier)
+            known_us = now_us if is_held else it.episode.last_us
             if it.is_certain and is_new and it.episode.lasts(self.rule, known_us):
                 self.due.append(it)
             elif (
