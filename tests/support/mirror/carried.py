@@ -1,40 +1,46 @@
-"""A mirror with a private series whose readers follow custody."""
+"""A `Watched` chain on which the utility and the maker hand twins to each other."""
 
-from tests.support.execution.legs import FOLLOWING, handing
-from tests.support.execution.protocol_3 import slots
+from tests.support.execution.chain import MAKER, UTILITY, signer
 from tests.support.mirror.episodes import Watched, at
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.mirror.alarms.access import sees_private
-from twinledger.mirror.episodes.stores import private_store, read_head
+from twinledger.ledger.roles import Role
+from twinledger.twins.custody import custodian_of
+from twinledger.twins.reading import find_twin
+from twinledger.v1.custody_pb2 import HandOver, ReportCustody
+from twinledger.v1.operation_pb2 import Operation
+
+BOTH = [UTILITY, MAKER]
+OTHER = {"utility": "maker", "maker": "utility"}
+
+
+def handing(twin_id, giver, receiver, **fields):
+    return Operation(hand_over=HandOver(twin_id=twin_id, giver=giver, receiver=receiver, **fields))
+
+
+def reporting(twin_id, custodian, reason="gone", **fields):
+    report = ReportCustody(twin_id=twin_id, custodian=custodian, reason=reason, lost=True, **fields)
+    return Operation(report_custody=report)
 
 
 class Carried(Watched):
-    """The mirror of `who`. The maker carries the utility's box."""
+    def admit(self, name, role=Role.OPERATOR):
+        admin = signer(f"{name.partition('/')[0]}/admin")
+        self.run(op.admit_identity(name, signer(name).key.public_key, role), by=[admin])
 
-    def __init__(self, folder, who, keep_days=0):
-        super().__init__(folder / "mirror.sqlite", folder / "own", is_private=True, who=who)
-        self.run(op.bind_series("box", ["heat"], FOLLOWING, keep_days=keep_days))
-        self.adopt()
+    def custodian(self, twin_id="box"):
+        return custodian_of(self.chain.state, find_twin(self.chain.state, twin_id))
 
-    def hand(self, receiver, minutes):
-        operation, by = handing(self.chain, receiver, at(minutes), "box")
-        self.run(operation, by=by)
-        self.settle()
+    def hand(self, minutes, twin_id="box", **fields):
+        """Hands a twin to the other member."""
+        giver = self.custodian(twin_id)
+        time_us = at(minutes)
+        self.run(handing(twin_id, giver, OTHER[giver], observed_at_us=time_us, **fields), by=BOTH)
 
-    def log(self, samples):
-        """Sends each sample to the binding that takes its time."""
-        for minutes, value in samples:
-            every = slots(self.chain, "box", "heat").items()
-            (slot,) = (key for key, it in every if it.from_us <= at(minutes) < it.to_us)
-            self.files.record({slot: [(at(minutes), value)]})
-        self.settle()
+    def sell(self, minutes, twin_id="box"):
+        sale = op.transfer_twin(twin_id, OTHER[find_twin(self.chain.state, twin_id).owner])
+        sale.transfer_twin.observed_at_us = at(minutes)
+        self.run(sale, by=BOTH)
 
-    def seen(self, reader):
-        """The start in minutes and the peak of each open alarm that a reader gets."""
-        alarms = self.alarms()
-        with self.view(reader.identity) as view, private_store(view) as store:
-            shown = [each for each in alarms if sees_private(view, each, read_head(store))]
-        return [
-            (((it.start_us or it.recorded_start_us) - at(0)) // MINUTE_US, it.peak) for it in shown
-        ]
+    def query(self, question, *args, reader=UTILITY.identity, height=None, **kwargs):
+        with self.view(reader) as view:
+            return question(view if height is None else view.at(height), *args, **kwargs)

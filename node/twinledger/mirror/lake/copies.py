@@ -87,7 +87,10 @@ def erased_episodes(mirror_folder: Path, database: Connection) -> tuple[int, int
         return None
     address, query = f"{path.absolute().as_uri()}?mode=ro", "SELECT height, block_hash, time_us"
     heads = []
-    with suppress(sqlite3.Error), closing(sqlite3.connect(address, _WAIT_S, uri=True)) as file:
+    with (
+        suppress(sqlite3.Error),
+        closing(sqlite3.connect(address, timeout=_WAIT_S, uri=True)) as file,
+    ):
         heads = file.execute(f"{query} FROM episode_head WHERE time_us > 0").fetchall()
     on_chain = "SELECT 1 FROM blocks WHERE height = ? AND hash = ?"
     return next((it[::2] for it in heads if all_rows(database, on_chain, *it[:2])), (0, 0))

@@ -8,8 +8,8 @@ from tests.support.execution.chain import MAKER, UTILITY
 from tests.support.execution.legs import FOLLOWING
 from tests.support.execution.protocol_3 import slots
 from tests.support.lengths import only_full
-from tests.support.mirror.carried import Carried
 from tests.support.mirror.episodes import at
+from tests.support.mirror.private_legs import Carried
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.reading.sql import bindings

@@ -7,9 +7,9 @@ import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY
 from tests.support.execution.legs import FOLLOWING
-from tests.support.mirror.carried import Carried
 from tests.support.mirror.episodes import ask, at
 from tests.support.mirror.lake import KeptLake
+from tests.support.mirror.private_legs import Carried
 from twinledger.client import Permission
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
