@@ -63,7 +63,9 @@ class Pilot:
         )
 
     def sql(self, query: str, *values: object) -> list[Any]:
-        with closing(sqlite3.connect(self.folder / "mirror/mirror.sqlite", WITHIN_S)) as database:
+        with closing(
+            sqlite3.connect(self.folder / "mirror/mirror.sqlite", timeout=WITHIN_S)
+        ) as database:
             return database.execute(query, values).fetchall()
 
     def await_mirror(self, height: int) -> None:
