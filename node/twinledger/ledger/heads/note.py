@@ -110,8 +110,10 @@ def decode_base64(text: str) -> bytes:
     Raises:
         LedgerError: MALFORMED.
     """
+    digits = text.rstrip("=")  # Pythons differ about padding after a whole group
     try:
-        raw = base64.b64decode(text.encode("ascii"), validate=True)
+        plain = digits if digits and len(digits) % 4 == 0 else text
+        raw = base64.b64decode(plain.encode("ascii"), validate=True)
     except (binascii.Error, UnicodeEncodeError):
         raise LedgerError(Code.MALFORMED, "it is no base64") from None
     if encode_base64(raw) != text:
