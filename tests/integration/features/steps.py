@@ -203,7 +203,7 @@ class Steps:
         self.doing = f"{author} corrects {twin.id} {name} {self.clock(sample.time_us)} to {new}"
         twins, options = self.client(author).twins, {"reason": "drift", "public": not sample.terms}
         if self.is_pruned and not sample.terms:
-            options["samples"] = self._hour(author, twin, name, sample.time_us)
+            options["samples"] = self._hours(author, twin, name, sample.time_us)
         if new is None:
             twins.withdraw(twin.id, name, sample.time_us, **options)
         else:
@@ -213,13 +213,16 @@ class Steps:
         sample.is_corrected_while_private = bool(twin.series[name].periods)
         return self.doing
 
-    def _hour(self, member, twin, name, time_us):
-        """Returns a mirror's copy of an hour, which a correction needs if that is pruned."""
-        from_us = time_us - time_us % HOUR_US
-        query = f"from={from_us}&to={from_us + HOUR_US}&order=recorded&format=csv"
-        status, text = self.companies.rest(member, f"/twins/{twin.id}/samples/{name}?{query}")
-        assert status == 200, text
-        rows = [*csv.DictReader(text.decode().splitlines())]
+    def _hours(self, member, twin, name, time_us):
+        """Returns a mirror's copy of a pruned hour, and of those that may end the series."""
+        public = [us // HOUR_US for us, _ in twin.series[name].pairs(None)]
+        own, rows = time_us // HOUR_US, []
+        earlier, later = [it for it in public if it < own], [it for it in public if it > own]
+        for from_us in (it * HOUR_US for it in (*earlier[-1:], own, *later[:1])):
+            query = f"from={from_us}&to={from_us + HOUR_US}&order=recorded&format=csv"
+            status, text = self.companies.rest(member, f"/twins/{twin.id}/samples/{name}?{query}")
+            assert status == 200, text
+            rows += csv.DictReader(text.decode().splitlines())
         times = [datetime.fromisoformat(it["time"]) for it in rows]
         return Samples(times, [float(it["value"]) for it in rows])
 
