@@ -1,6 +1,3 @@
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.dataformat.toml.TomlMapper;
 import com.google.protobuf.ByteString;
 import io.grpc.ClientInterceptor;
 import io.grpc.Grpc;
@@ -20,6 +17,9 @@ import java.security.spec.NamedParameterSpec;
 import java.util.Base64;
 import java.util.HexFormat;
 import java.util.concurrent.TimeUnit;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.ObjectMapper;
+import tools.jackson.dataformat.toml.TomlMapper;
 import twinledger.v1.*;
 
 /**
@@ -38,7 +38,7 @@ public final class FirstWrite {
   private final JsonNode key;
 
   private FirstWrite(JsonNode profile, JsonNode key) {
-    this.chainId = ByteString.fromHex(profile.required("chain_id").asText());
+    this.chainId = ByteString.fromHex(profile.required("chain_id").asString());
     this.node = profile.required("nodes").required(0);
     this.key = key;
   }
@@ -85,14 +85,14 @@ public final class FirstWrite {
   private ManagedChannel connect() throws Exception {
     var roots = new ByteArrayOutputStream();
     for (JsonNode certificate : node.required("certificates")) {
-      roots.write(Base64.getDecoder().decode(certificate.asText()));
+      roots.write(Base64.getDecoder().decode(certificate.asString()));
     }
     var credentials =
         TlsChannelCredentials.newBuilder()
             .trustManager(new ByteArrayInputStream(roots.toByteArray()))
             .build();
-    return Grpc.newChannelBuilder(node.required("client_address").asText(), credentials)
-        .overrideAuthority(node.required("id").asText() + ".twinledger")
+    return Grpc.newChannelBuilder(node.required("client_address").asString(), credentials)
+        .overrideAuthority(node.required("id").asString() + ".twinledger")
         .build();
   }
 
@@ -102,8 +102,8 @@ public final class FirstWrite {
     new SecureRandom().nextBytes(salt);
     var author =
         Author.newBuilder()
-            .setIdentity(key.required("name").asText())
-            .setPublicKey(ByteString.fromHex(key.required("public_key").asText()))
+            .setIdentity(key.required("name").asString())
+            .setPublicKey(ByteString.fromHex(key.required("public_key").asString()))
             .setSuite(1);
     ByteString body =
         TransactionBody.newBuilder()
@@ -127,9 +127,9 @@ public final class FirstWrite {
     ByteString body =
         ReadTokenBody.newBuilder()
             .setChainId(chainId)
-            .setNode(node.required("id").asText())
+            .setNode(node.required("id").asString())
             .setMethod("/" + method.getFullMethodName())
-            .setIdentity(key.required("name").asText())
+            .setIdentity(key.required("name").asString())
             .setIssuedAtUs(nowUs)
             .setExpiresAtUs(nowUs + MINUTE_US)
             .build()
@@ -142,7 +142,7 @@ public final class FirstWrite {
   }
 
   private ByteString sign(String domain, ByteString body) throws Exception {
-    byte[] seed = HexFormat.of().parseHex(key.required("private_key").asText());
+    byte[] seed = HexFormat.of().parseHex(key.required("private_key").asString());
     var signer = Signature.getInstance("Ed25519");
     signer.initSign(
         KeyFactory.getInstance("Ed25519")
