@@ -208,7 +208,7 @@ def connect_sync({_parameters(function)}) -> AbstractContextManager[{ledger}]:
             return ""
         if function.returns is None:
             sys.exit(f"{name} has no return type")
-        self._import_names(module, function.args, function.returns)
+        self._import_names(module, function.args, function.returns, *function.type_params)
         if name in _OWN_BODIES:
             return _OWN_BODIES[name]
         is_property = "property" in map(ast.unparse, function.decorator_list)
@@ -216,16 +216,18 @@ def connect_sync({_parameters(function)}) -> AbstractContextManager[{ledger}]:
         call += "" if is_property else f"({_arguments(function)})"
         returns = ast.unparse(function.returns)
         match function.returns:
-            case ast.Subscript(ast.Name("AsyncGenerator"), ast.Tuple([item, _])):
+            case ast.Subscript(ast.Name("AsyncGenerator"), item):
                 call, returns = f"self._thread.iterate({call})", f"Iterator[{ast.unparse(item)}]"
             case _ if isinstance(function, ast.AsyncFunctionDef):
                 call = f"self._thread.run({call})"
         if blocking := self._blocking_class(module, function.returns):
             call, returns = f"{blocking}({call}, self._thread)", blocking
+        variables = ", ".join(map(ast.unparse, function.type_params))
+        generic = f"[{variables}]" if variables else ""
         summary = (ast.get_docstring(function) or "").partition("\n")[0]
         return f'''
     {"@property" if is_property else ""}
-    def {function.name}({_parameters(function)}) -> {returns}:
+    def {function.name}{generic}({_parameters(function)}) -> {returns}:
         """{summary}
 
         See `{name}`.

@@ -60,7 +60,7 @@ def unpack_code(folder: Path) -> Path:
     command = ["git", "-C", str(HERE.parent), "archive", COMMIT, *SOURCES]
     try:
         done = subprocess.run(command, capture_output=True, check=True)  # noqa: S603
-    except (FileNotFoundError, subprocess.CalledProcessError):
+    except FileNotFoundError, subprocess.CalledProcessError:
         sys.exit(f"git cannot give commit {COMMIT[:7]}. Fetch the whole history, or add --code.")
     subprocess.run(["tar", "-x", "-C", folder], input=done.stdout, check=True)  # noqa: S603, S607
     return folder

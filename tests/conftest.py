@@ -9,7 +9,6 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager, nullcontext
 from functools import lru_cache
 from pathlib import Path
-from typing import TypeVar
 
 import nacl.bindings
 import nacl.pwhash
@@ -18,8 +17,6 @@ from hypothesis import given, settings, strategies
 from hypothesis.internal.conjecture import providers
 
 from twinledger.compiled import FORM
-
-Report = TypeVar("Report", pytest.TestReport, pytest.CollectReport)
 
 SEED_LINE = "simulated seed"
 """The name of the report property that holds the summary of a simulated seed."""
@@ -164,7 +161,7 @@ def _seed(text: str) -> int:
     return int(text.split()[1].rstrip(":"))
 
 
-def _without_skip(report: Report) -> Report:
+def _without_skip[Report: (pytest.TestReport, pytest.CollectReport)](report: Report) -> Report:
     """Turns a skip into a failure if skips are banned; an expected failure is not a skip."""
     if report.skipped and not hasattr(report, "wasxfail") and nothing_may_skip():
         report.outcome = "failed"

@@ -75,7 +75,7 @@ class Company:
 def operators_of(hosts: Sequence[Host]) -> Iterator[list[Company]]:
     with ExitStack() as stack:
         terminals = [stack.enter_context(terminal_in(it.home, on=it.as_user)) for it in hosts]
-        companies = [*map(Company, hosts, terminals)]
+        companies = [*map(Company, hosts, terminals, strict=False)]
         for company in companies:
             company.type("export TWINLEDGER_LISTEN__HTTP=127.0.0.1:7301")
         yield companies

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from click.testing import CliRunner, Result
@@ -39,7 +39,6 @@ from twinledger.exchange.archive.reading import read_archive
 from twinledger.exchange.records import Loss, TwinEntry
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
-Answer = TypeVar("Answer")
 KEPT = 6
 pytestmark = pytest.mark.filterwarnings("ignore:.*second sample for a time")
 HOUR = 3_600_000_000
@@ -67,7 +66,9 @@ class World:
     node: LyingNode
     people: dict[str, Identity]
 
-    def ask(self, work: Callable[[Ledger], Awaitable[Answer]], who: str = "admin") -> Answer:
+    def ask[Answer](
+        self, work: Callable[[Ledger], Awaitable[Answer]], who: str = "admin"
+    ) -> Answer:
         async def connected() -> Answer:
             profile, identity = trusting(self.node), self.people[who]
             async with connect(profile=profile, identity=identity, discover=False) as ledger:

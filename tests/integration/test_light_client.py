@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import aclosing
 from dataclasses import astuple, dataclass
-from typing import TypeVar
 from unittest.mock import patch
 
 import pytest
@@ -19,8 +18,6 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
 from twinledger.queries import updates as update_queries
 from twinledger.queries.trace import Direction
-
-Item = TypeVar("Item")
 
 
 @dataclass(frozen=True)
@@ -63,7 +60,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
         yield world
 
 
-async def all_of(items: AsyncIterator[Item]) -> list[Item]:
+async def all_of[Item](items: AsyncIterator[Item]) -> list[Item]:
     return [each async for each in items]
 
 

@@ -10,7 +10,7 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import pytest
 from google.protobuf.message import Message
@@ -51,11 +51,10 @@ from twinledger.twins.state_keys import TWINS
 from twinledger.v1 import ledger_service_pb2
 
 TRIES = 4
-Item = TypeVar("Item")
 Read = Callable[[Ledger], Awaitable[Any]]
 
 
-async def listed(items: AsyncIterator[Item]) -> list[Item]:
+async def listed[Item](items: AsyncIterator[Item]) -> list[Item]:
     return [each async for each in items]
 
 

@@ -31,7 +31,7 @@ async def write_beside_streams(node: SingleNode) -> tuple[int, list[int]]:
             try:
                 await stream.write(ledger_service_pb2.SubmitStreamRequest(transactions=[b"?"]))
                 await stream.read()
-            except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
+            except grpc.aio.AioRpcError, asyncio.InvalidStateError:
                 refused += 1
         names = [f"pump-{number}" for number in range(CALLS)]
         await asyncio.gather(*map(ledger.twins.create, names))

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from click.testing import CliRunner, Result
@@ -36,7 +36,6 @@ from twinledger.ledger.json_form import to_json
 from twinledger.proofs.wording.phrases import time_text
 from twinledger.v1 import ledger_service_pb2, model_pb2, twin_service_pb2
 
-Answer = TypeVar("Answer")
 KEPT = 6
 PUMP = "pump-7"
 TANK = "dtmi:utility:Tank;1"
@@ -57,7 +56,7 @@ class World:
     states: list[Twin] = field(default_factory=list)
     times: dict[int, int] = field(default_factory=dict)
 
-    def ask(
+    def ask[Answer](
         self, read: Callable[[Ledger], Awaitable[Answer]], who: str = "admin", verify: bool = True
     ) -> Answer:
         async def connected() -> Answer:

@@ -266,7 +266,7 @@ class S3(Server):
     def _is_ready(self) -> bool:
         try:
             self.client.list_buckets()
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return False
         return "added volume server" in self.log
 

@@ -6,12 +6,9 @@ short   what every change must pass
 """
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 import pytest
 from hypothesis import settings
-
-Size = TypeVar("Size")
 
 
 def only_full(variants: Iterable[object]) -> list[object]:
@@ -19,12 +16,12 @@ def only_full(variants: Iterable[object]) -> list[object]:
     return [pytest.param(variant, marks=pytest.mark.full) for variant in variants]
 
 
-def by_length(short: Size, full: Size) -> Size:
+def by_length[Size](short: Size, full: Size) -> Size:
     """Returns `full` in a run with --full or --soak, and otherwise `short`."""
     return full if settings.get_current_profile_name() in {"full", "soak"} else short
 
 
-def endurance(*, full: Size, soak: Size) -> Size:
+def endurance[Size](*, full: Size, soak: Size) -> Size:
     """Returns the size of a long test: `soak` in a run with --soak, and otherwise `full`."""
     return soak if settings.get_current_profile_name() == "soak" else full
 

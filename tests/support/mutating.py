@@ -121,7 +121,7 @@ def _value(raw: bytes, chance: Random, other: bytes) -> bytes:
         return _utf8(
             "".join(f"{json.dumps(it)}\n" for it in documents).replace(json.dumps(_MARK), new)
         )
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pass
     if not (matches := [*_SETTING.finditer(raw)]):
         matches, new = [*_CELL.finditer(raw)], chance.choice(TEXTS)

@@ -7,11 +7,9 @@ serves joint and simple configurations.
 
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.consensus.types import MAX_NUMBER
-
-Node = TypeVar("Node")
 
 
 class VoteResult(StrEnum):
@@ -32,7 +30,7 @@ def majority(voters: int) -> int:
     return voters // 2 + 1
 
 
-def majority_reached(voters: Sequence[Node], reached: Mapping[Node, int]) -> int:
+def majority_reached[Node](voters: Sequence[Node], reached: Mapping[Node, int]) -> int:
     """Returns the highest number that a majority has reached; MAX_NUMBER without voters."""
     if not voters:
         return MAX_NUMBER
@@ -40,14 +38,14 @@ def majority_reached(voters: Sequence[Node], reached: Mapping[Node, int]) -> int
     return numbers[-majority(len(voters))]
 
 
-def joint_reached(
+def joint_reached[Node](
     voters: Sequence[Node], outgoing: Sequence[Node], reached: Mapping[Node, int]
 ) -> int:
     """Returns the highest number that a majority of each half has reached."""
     return min(majority_reached(voters, reached), majority_reached(outgoing, reached))
 
 
-def majority_vote(voters: Sequence[Node], votes: Mapping[Node, bool]) -> VoteResult:
+def majority_vote[Node](voters: Sequence[Node], votes: Mapping[Node, bool]) -> VoteResult:
     """Returns the result of an election among these voters; a missing vote may still come."""
     needed = majority(len(voters)) if voters else 0
     answers = [votes.get(voter) for voter in voters]
@@ -57,7 +55,7 @@ def majority_vote(voters: Sequence[Node], votes: Mapping[Node, bool]) -> VoteRes
     return PENDING if granted + answers.count(None) >= needed else LOST
 
 
-def joint_vote(
+def joint_vote[Node](
     voters: Sequence[Node], outgoing: Sequence[Node], votes: Mapping[Node, bool]
 ) -> VoteResult:
     """Returns WON if both halves are won, LOST if either is lost."""

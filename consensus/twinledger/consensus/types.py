@@ -4,7 +4,7 @@ import hashlib
 import struct
 from dataclasses import dataclass
 from enum import IntEnum, StrEnum
-from typing import Final, NewType, TypeVar, dataclass_transform
+from typing import Final, NewType, dataclass_transform
 
 Term = NewType("Term", int)
 Index = NewType("Index", int)
@@ -21,11 +21,9 @@ ENTRY_OVERHEAD_BYTES: Final = 64
 _ENTRY_DOMAIN: Final = b"twinledger/v1/entry\x00"
 _ENTRY_FIELDS: Final = struct.Struct(">QQB")
 
-Kind = TypeVar("Kind")
-
 
 @dataclass_transform(frozen_default=True)
-def value(kind: type[Kind]) -> type[Kind]:
+def value[Kind](kind: type[Kind]) -> type[Kind]:
     """Makes a dataclass with slots, equality and a hash, frozen for mypy only.
 
     A frozen dataclass sets every field through `object.__setattr__`, which makes construction three

@@ -2,9 +2,6 @@
 
 from collections.abc import Sequence
 from random import Random
-from typing import TypeVar
-
-Value = TypeVar("Value")
 
 
 def source(seed: int, part: str) -> Random:
@@ -22,6 +19,6 @@ def log_uniform(random: Random, low: float, high: float) -> float:
     return float(low * (high / low) ** random.random())
 
 
-def sometimes(random: Random, values: Sequence[Value], usual: Value, share: float) -> Value:
+def sometimes[Value](random: Random, values: Sequence[Value], usual: Value, share: float) -> Value:
     """Draws from `values` with probability `share`, and otherwise returns `usual`."""
     return random.choice(values) if happens(random, share) else usual

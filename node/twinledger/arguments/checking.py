@@ -3,17 +3,15 @@
 import functools
 import inspect
 from collections.abc import Callable
-from typing import Any, ParamSpec, TypeVar, cast
+from typing import Any, cast
 
 from twinledger.arguments.forms import Check, MismatchError, check_of
 from twinledger.ledger.errors import LedgerError, invariant
 
-Parameters = ParamSpec("Parameters")
-Result = TypeVar("Result")
-Class = TypeVar("Class", bound=type)
 
-
-def checked(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
+def checked[**Parameters, Result](
+    function: Callable[Parameters, Result],
+) -> Callable[Parameters, Result]:
     """Decorates a function so that it checks its arguments against their annotations.
 
     A missing or unknown argument remains Python's own TypeError.
@@ -36,12 +34,14 @@ def checked(function: Callable[Parameters, Result]) -> Callable[Parameters, Resu
     return cast("Callable[Parameters, Result]", functools.wraps(function)(wrapper))
 
 
-def unchecked(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
+def unchecked[**Parameters, Result](
+    function: Callable[Parameters, Result],
+) -> Callable[Parameters, Result]:
     """Returns a `checked` function without its checks, for a caller that has made the same ones."""
     return cast("Callable[Parameters, Result]", inspect.unwrap(function))
 
 
-def checked_methods(owner: Class) -> Class:
+def checked_methods[Class: type](owner: Class) -> Class:
     """Decorates a class so that all its public methods are `checked`."""
     for name, member in list(vars(owner).items()):
         if name.startswith("_"):
@@ -53,7 +53,7 @@ def checked_methods(owner: Class) -> Class:
     return owner
 
 
-def checked_fields(record: Class) -> Class:
+def checked_fields[Class: type](record: Class) -> Class:
     """Decorates a dataclass that callers build themselves, so that its constructor is `checked`."""
     setattr(record, "__init__", checked(vars(record)["__init__"]))  # noqa: B010 - mypy forbids `=`
     return record

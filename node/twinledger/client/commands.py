@@ -72,7 +72,7 @@ class CommandOutcome:
 
 async def open_requests(
     session: Session, reads: Reads, twin_id: str, *, follow: bool
-) -> AsyncGenerator[Command, None]:
+) -> AsyncGenerator[Command]:
     """Yields each open request once, unless it names another device."""
     own_name = session.identity.name if session.identity else None
     yielded: dict[int, int] = {}  # deadlines by number

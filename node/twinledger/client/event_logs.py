@@ -88,7 +88,7 @@ class LogReader:
         self.lacking: Counter[str] = Counter()
         """The `hidden` and `erased` periods, `pruned` samples and `partial` events."""
 
-    async def events(self, log: Twin, series: str) -> AsyncGenerator[Event, None]:
+    async def events(self, log: Twin, series: str) -> AsyncGenerator[Event]:
         """Yields the events that a series had at the log's height, in the order of time."""
         reader = SeriesReader(self._session, self._reads, log.id, series)
         end_us = hour_of(self._session.time.now_us) + 2 * HOUR_US

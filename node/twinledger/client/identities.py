@@ -100,7 +100,7 @@ class Identities:
         operation = rotate_key(name, public_key, endorsement, key_proof)
         return await self._writer.commit(operation, timeout_seconds, [author] if author else [])
 
-    def list(self, *, member: str = "", after: str = "") -> AsyncGenerator[IdentityRecord, None]:
+    def list(self, *, member: str = "", after: str = "") -> AsyncGenerator[IdentityRecord]:
         """Yields identities by name, including revoked ones; pages are fetched as needed.
 
         Each identity is proven, but the completeness of the list is not.

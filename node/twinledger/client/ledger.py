@@ -326,7 +326,7 @@ class Ledger:
         try:
             warn(await planner.of_bodies([body], timeout_seconds))
             return await self._writer.relay(transaction, wait, timeout_seconds)
-        except (LedgerError, LedgerWarning):
+        except LedgerError, LedgerWarning:
             planner.forget(body.operations)
             raise
 
@@ -416,7 +416,7 @@ class Ledger:
         window: Count = WINDOW,
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: Seconds | None = None,
-    ) -> "AsyncGenerator[window_module.TransactionResult, None]":
+    ) -> "AsyncGenerator[window_module.TransactionResult]":
         """Sends many transactions quickly, and yields each result when known, in any order.
 
         At most `window` are in flight: more `items` are read only as results are consumed. A plain
@@ -468,9 +468,7 @@ class Ledger:
         """
         return await self._reads.block(height, timeout_seconds)
 
-    def blocks(
-        self, from_height: int = 0, to_height: int | None = None
-    ) -> AsyncGenerator[Block, None]:
+    def blocks(self, from_height: int = 0, to_height: int | None = None) -> AsyncGenerator[Block]:
         """Yields blocks in order, up to `to_height` or endlessly; reconnects if necessary."""
         return self._reads.blocks(from_height, to_height)
 
@@ -510,7 +508,7 @@ class Ledger:
         prefix: TwinPrefix = "",
         after: Cursor | None = None,
         private_series: bool = True,
-    ) -> AsyncGenerator[TwinUpdate, None]:
+    ) -> AsyncGenerator[TwinUpdate]:
         """Yields, endlessly, the updates of these twins, of ids with `prefix`, or of all twins.
 
         It starts after the cursor `after`, or else at its first `anext`. After a lost connection it

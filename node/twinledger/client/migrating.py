@@ -17,7 +17,7 @@ from twinledger.client.plans.fitting import fitted
 from twinledger.client.plans.meanings import is_reinterpreted, misread
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.plans.rereading import until_current
-from twinledger.client.plans.writer import Attempt, Result, Writer
+from twinledger.client.plans.writer import Attempt, Writer
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.wire import PropertyValue
 from twinledger.inputs.findings import Finding
@@ -93,7 +93,7 @@ class Migration:
         twin_id, changes = update.update_twin.twin_id, update.update_twin.changes
         return cls(writer, twin_id, model, changes, links, seconds)
 
-    async def run(self, attempt: Attempt[Result]) -> Result:
+    async def run[Result](self, attempt: Attempt[Result]) -> Result:
         """Attempts the migration, again while the twin's lists change under it."""
 
         async def planned() -> tuple[Twin, list[Operation]]:

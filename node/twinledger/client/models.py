@@ -230,7 +230,7 @@ class Models:
                 raw = await self._reads.state_record(private_models_key(member))
         return tuple(decode_private_models(raw).values()) if raw else ()
 
-    def list(self, *, prefix: str = "") -> AsyncGenerator[ModelRecord, None]:
+    def list(self, *, prefix: str = "") -> AsyncGenerator[ModelRecord]:
         """Yields the models whose ids begin with `prefix`, by id; pages are fetched as needed.
 
         Each model is proven, but the completeness of the list is not.

@@ -5,7 +5,7 @@ These calls never fall back to another node.
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds
@@ -17,8 +17,6 @@ from twinledger.client.records.chain import NodeStatus, warnings_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.v1 import operator_service_pb2
-
-Answer = TypeVar("Answer")
 
 _POLL_SECONDS: Final = 0.1
 
@@ -162,7 +160,7 @@ class OperatedNode:
 
         return await self._run(attempt, seconds)
 
-    async def _run(
+    async def _run[Answer](
         self,
         attempt: Callable[[RemoteNode, float], Awaitable[Answer]],
         timeout_seconds: float | None,

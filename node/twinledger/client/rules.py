@@ -309,7 +309,7 @@ class RuleRegistry:
             raise LedgerError(Code.UNKNOWN_RULE, version_name(rule, number) if number else rule)
         return record
 
-    async def list(self, name: str = "") -> AsyncGenerator[RuleRecord, None]:
+    async def list(self, name: str = "") -> AsyncGenerator[RuleRecord]:
         """Yields the newest version and the accepted ones of one rule, or of all rules by name.
 
         Each is proven, but the completeness of the list is not. That no member is missing from

@@ -239,7 +239,7 @@ def _from_pairs(pairs: Iterable[Any]) -> Samples:
     rows = list(pairs)
     try:
         times, values = [time for time, _ in rows], [value for _, value in rows]
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         detail = "expected pairs of a time and a value, or Samples(times, values)"
         raise LedgerError(Code.BAD_REQUEST, detail) from None
     return Samples(times, values)
@@ -248,7 +248,7 @@ def _from_pairs(pairs: Iterable[Any]) -> Samples:
 def in_order_of_time(samples: Samples) -> Samples:
     """Returns samples sorted by time. Those of one time keep their order, as the last counts."""
     times_us, values = samples.times_us, samples.values
-    if surely_ascends(times_us) or not any(map(gt, times_us, times_us[1:])):
+    if surely_ascends(times_us) or not any(map(gt, times_us, times_us[1:], strict=False)):
         return samples
     order = sorted(range(len(times_us)), key=times_us.__getitem__)
     return checked_samples([times_us[each] for each in order], [values[each] for each in order])
@@ -270,7 +270,7 @@ def are_batches_of_one_hour(columns: Iterable[Samples]) -> bool:
 def cut_into_batches(samples: Samples) -> Iterator[Samples]:
     """Cuts at each full hour, where time steps back, and where values need another column."""
     times_us = samples.times_us
-    steps_back = compress(count(1), map(gt, times_us, times_us[1:]))
+    steps_back = compress(count(1), map(gt, times_us, times_us[1:], strict=False))
     for first, stop in pairwise([0, *steps_back, len(times_us)]):
         start = first
         while start < stop:

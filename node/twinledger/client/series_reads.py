@@ -83,7 +83,7 @@ class SeriesReader:
         private = await self._private(warns=not public.count, seconds=seconds)
         return await private.totals(public) if private else public
 
-    async def hours(self, from_us: int, to_us: int) -> AsyncGenerator[Totals, None]:
+    async def hours(self, from_us: int, to_us: int) -> AsyncGenerator[Totals]:
         """Yields the totals of each hour."""
         completed, query = None, (self.reads, self.twin_id, self.series, from_us, to_us)
         async for hours in filled_hours.every_hour(*query):
@@ -93,7 +93,7 @@ class SeriesReader:
             for hour in map(completed, hours) if completed else hours:
                 yield hour
 
-    async def steps(self, steps: Sequence[GetTotalsRequest]) -> AsyncGenerator[Totals, None]:
+    async def steps(self, steps: Sequence[GetTotalsRequest]) -> AsyncGenerator[Totals]:
         """Yields the totals of adjacent ranges."""
         completed = None
         async for row in filled_hours.every_step(self.reads, steps):
@@ -116,8 +116,8 @@ class SeriesReader:
 
 
 async def with_private_latest(
-    session: Session, reads: Reads, twins: AsyncGenerator[Twin, None]
-) -> AsyncGenerator[Twin, None]:
+    session: Session, reads: Reads, twins: AsyncGenerator[Twin]
+) -> AsyncGenerator[Twin]:
     """Yields the same twins with the latest samples of their private series."""
     async with aclosing(twins):
         async for twin in twins:
@@ -129,7 +129,7 @@ async def with_private_latest(
 
 async def watch_with_segments(
     session: Session, reads: Reads, twin_ids: Sequence[str], prefix: str, after: Cursor | None
-) -> AsyncGenerator[TwinUpdate, None]:
+) -> AsyncGenerator[TwinUpdate]:
     """Yields a watch's updates with those of segments.
 
     Only a transaction's last update has the cursor after it. A segment may have none for this

@@ -281,7 +281,7 @@ class TwinSeries:
 
     async def hourly_totals(
         self, twin_id: TwinName, series: PathName, start: Time, end: Time
-    ) -> AsyncGenerator[Totals, None]:
+    ) -> AsyncGenerator[Totals]:
         """Yields what `totals` returns for each hour of a range, empty hours included.
 
         They are fetched as needed, so not all at one height. Empty ones are proven too.
@@ -299,7 +299,7 @@ class TwinSeries:
         *,
         every: str = "1d",
         tz: str,
-    ) -> AsyncGenerator[Totals, None]:
+    ) -> AsyncGenerator[Totals]:
         """Yields what `totals` returns for each day, week or month of a zone, empty ones included.
 
         Each is read at its own height. The first and the last are cut off at the range's ends.

@@ -307,7 +307,7 @@ class Twins(TwinSeries):
         """
         return await commands.outcome(self._session, self._writer, self._reads, twin_id, number)
 
-    def commands(self, twin_id: TwinName, *, follow: bool = True) -> AsyncGenerator[Command, None]:
+    def commands(self, twin_id: TwinName, *, follow: bool = True) -> AsyncGenerator[Command]:
         """Yields a twin's open requests, oldest first and each once; with `follow` new ones too.
 
         Each is proven, and so is that none is missing. If this identity may read only a part of
@@ -452,7 +452,7 @@ class Twins(TwinSeries):
         subtypes: bool = False,
         only_active: bool = False,
         after: TwinName = "",
-    ) -> AsyncGenerator[Twin, None]:
+    ) -> AsyncGenerator[Twin]:
         """Yields twins in the order of their ids, each as `get` returns it.
 
         Twins are read as needed, several in a call, and each at its own height; `summaries` is
@@ -475,7 +475,7 @@ class Twins(TwinSeries):
         subtypes: bool = False,
         only_active: bool = False,
         after: TwinName = "",
-    ) -> AsyncGenerator[TwinSummary, None]:
+    ) -> AsyncGenerator[TwinSummary]:
         """Yields the twins that `list` does, but without properties and relationships.
 
         Pages of 500 are fetched as needed, each at its own height and with one proof.
@@ -483,9 +483,7 @@ class Twins(TwinSeries):
         request = twin_requests.listing(prefix, owner, model, only_active, after)
         return Listing(self._session, self._reads, request, subtypes=subtypes).summaries()
 
-    def history(
-        self, twin_id: TwinName, *, after_version: int = 0
-    ) -> AsyncGenerator[TwinUpdate, None]:
+    def history(self, twin_id: TwinName, *, after_version: int = 0) -> AsyncGenerator[TwinUpdate]:
         """Yields a twin's updates, oldest first, at least up to its version when called.
 
         Each update is proven, and so is that none is missing. An update that this identity may not

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
 
 from google.protobuf.message import Message
 
@@ -152,10 +152,7 @@ def _check_depth(depth_left: int) -> None:
         raise LedgerError(Code.VALUE_TOO_DEEP, f"at most {MAX_DEPTH} lists and maps nest")
 
 
-Kind = TypeVar("Kind", bound=Message)
-
-
-def request(kind: type[Kind], **fields: Any) -> Kind:
+def request[Kind: Message](kind: type[Kind], **fields: Any) -> Kind:
     """Returns a request message with these fields.
 
     Raises:

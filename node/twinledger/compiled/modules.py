@@ -8,7 +8,7 @@ from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 from typing import Final
 
-MYPY_VERSION: Final = "2.4.1"
+MYPY_VERSION: Final = "2.5.0"
 """The one version of the compiler with which both forms were tested to agree."""
 
 _BY_PACKAGE: Final = {

@@ -53,7 +53,7 @@ async def settled_height(ledger: Ledger, pending: Pending) -> int:
                 # Block time may have passed its expiry only just now. Then a node can confirm that.
                 try:
                     return await submit(pending.transaction)
-                except (Expired, Rejected):
+                except Expired, Rejected:
                     raise
                 except LedgerError:
                     pass

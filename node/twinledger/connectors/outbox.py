@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, NamedTuple, Self, TypeVar
+from typing import Any, Final, NamedTuple, Self
 
 from twinledger.client import Identity, Ledger, Profile, PropertyValue, Value, connect
 from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
@@ -33,8 +33,6 @@ from twinledger.connectors.store import Status, Store, request_retry
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
-
-_Result = TypeVar("_Result")
 
 MARKS_MAX: Final = 200_000
 _MARK_KEY_LENGTH_MAX: Final = 1000
@@ -269,7 +267,7 @@ class Outbox:
         if self._stopped is not None:
             raise self._stopped
 
-    async def _on_disk(self, method: Callable[..., _Result], /, *arguments: Any) -> _Result:
+    async def _on_disk[Result](self, method: Callable[..., Result], /, *arguments: Any) -> Result:
         return await asyncio.wrap_future(self._thread.submit(method, *arguments))
 
     def _hurry(self, last_id: int) -> None:

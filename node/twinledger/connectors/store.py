@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator,
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 from urllib.parse import quote
 
 from twinledger.client import PropertyValue, SignedTransaction
@@ -31,8 +31,6 @@ from twinledger.files.migration import Format
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
-
-_Result = TypeVar("_Result")
 
 SEEN_MAX: Final = 500_000
 """How many of the latest readings are remembered, to recognise their repeats."""
@@ -137,7 +135,9 @@ class Rejection:
 class OnDisk(Protocol):
     """Runs a method of the store in the store's thread."""
 
-    def __call__(self, method: Callable[..., _Result], /, *arguments: Any) -> Awaitable[_Result]:
+    def __call__[Result](
+        self, method: Callable[..., Result], /, *arguments: Any
+    ) -> Awaitable[Result]:
         """Returns the method's result."""
 
 

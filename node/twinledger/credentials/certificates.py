@@ -50,7 +50,7 @@ def reading_certificate() -> Iterator[None]:
     """
     try:
         yield
-    except (LedgerError, MemoryError, KeyboardInterrupt, SystemExit):
+    except LedgerError, MemoryError, KeyboardInterrupt, SystemExit:
         raise
     except x509.ExtensionNotFound as error:
         raise LedgerError(Code.BAD_CERTIFICATE, "it has no DNS name") from error

@@ -52,11 +52,11 @@ def probe(address: str, expected: Expected, own: Credential | None) -> Handshake
             tls.settimeout(_ANSWER_SECONDS)
             tls.do_handshake()
             return Handshake(True, tls.getpeercert(binary_form=True), _disconnects(tls))
-    except (ssl.SSLEOFError, ssl.SSLZeroReturnError):  # which one depends on the Python
+    except ssl.SSLEOFError, ssl.SSLZeroReturnError:  # which one depends on the Python
         return Handshake(answered=False)
     except ssl.SSLError as error:  # with OpenSSL 3, older Pythons raise no SSLEOFError
         return Handshake(answered=error.reason != "UNEXPECTED_EOF_WHILE_READING")
-    except (OSError, ValueError, OverflowError):
+    except OSError, ValueError, OverflowError:
         # Includes addresses that no resolver accepts: a bad node record must not crash a client.
         return Handshake(answered=False)
 

@@ -92,5 +92,5 @@ class MirrorProcess:
             with closing(http.client.HTTPConnection(self._address(), timeout=5)) as connection:
                 connection.request("GET", path)
                 return connection.getresponse().status == http.HTTPStatus.OK
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False

@@ -177,7 +177,7 @@ def _arguments(process: psutil.Process) -> list[str]:
         return [word for word in process.cmdline() if word]
     except psutil.ZombieProcess:
         return []
-    except (psutil.Error, SystemError):
+    except psutil.Error, SystemError:
         # macOS refuses the question at those moments, and psutil may turn that into a SystemError.
         if platform.is_linux():
             raise
@@ -278,7 +278,7 @@ class NodeProcess:
     def _is_ours(self, pid: int) -> bool:
         try:
             arguments = _arguments(psutil.Process(pid))
-        except (psutil.Error, OSError):
+        except psutil.Error, OSError:
             return False
         # A process that is exiting has no command line any more; its start time must suffice.
         return not arguments or str(self.config) in arguments
@@ -345,7 +345,7 @@ def _start_of(pid: int) -> str | None:
         ended = process.status() in (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD)
         if ended and process.num_threads() <= 1:
             return None
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return None
     return str(round(seconds * _TICKS_PER_SECOND))
 

@@ -112,7 +112,7 @@ def looks_like_dtdl(content: bytes) -> bool:
     """
     try:
         return is_meant_as_dtdl(json.loads(content))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         text = content.replace(b"\0", b"")  # also in UTF-16
     first_key = _FIRST_KEY.search(text)
     if first_key is None or first_key[1].startswith(b"@"):

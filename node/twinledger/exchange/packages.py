@@ -14,7 +14,7 @@ import zlib
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path, PureWindowsPath
-from typing import IO, Any, Final, TypeAlias, TypeVar
+from typing import IO, Any, Final, TypeAlias
 
 from twinledger.exchange.temporary import TemporaryFolder
 from twinledger.files.user_files import errors_naming
@@ -43,8 +43,7 @@ _DAMAGE: Final = (
     *(EOFError, OSError, NotImplementedError, UnicodeDecodeError),
 )
 
-_Item = TypeVar("_Item")
-_Members: TypeAlias = Generator[tuple[str, IO[bytes] | None], None, None]
+_Members: TypeAlias = Generator[tuple[str, IO[bytes] | None]]
 """The name and the content of each file. A link has none."""
 
 
@@ -68,10 +67,10 @@ class Scratch:
         """Deletes the files."""
         self._folder.close()
 
-    def kept_for(self, read: Callable[[], Iterator[_Item]]) -> Callable[[], Iterator[_Item]]:
+    def kept_for[Item](self, read: Callable[[], Iterator[Item]]) -> Callable[[], Iterator[Item]]:
         """Returns a function like `read`, which keeps the files for as long as it exists."""
 
-        def reading(_scratch: Scratch = self) -> Iterator[_Item]:
+        def reading(_scratch: Scratch = self) -> Iterator[Item]:
             yield from read()
 
         return reading
@@ -97,7 +96,7 @@ class Scratch:
         with _decompressed(path, name) as stream:
             return self.add(_pieces(stream, name))
 
-    def unpack(self, path: Path, name: str) -> Generator[tuple[str, Path | None], None, None]:
+    def unpack(self, path: Path, name: str) -> Generator[tuple[str, Path | None]]:
         """Yields the name and a copy of each file in a zip or tar file. A link has no copy."""
         with _members(path, name) as members:
             for member, stream in members:

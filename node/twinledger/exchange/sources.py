@@ -36,10 +36,10 @@ else:
     exported = deferred("twinledger.exchange.tables.exported")
     members = deferred("twinledger.exchange.tables.members")
 
-OpenSource: TypeAlias = Callable[[TableMapping], Generator[Record, None, None]]
+OpenSource: TypeAlias = Callable[[TableMapping], Generator[Record]]
 
 
-def read_source(source: Any, mapping: TableMapping) -> Generator[Record, None, None]:
+def read_source(source: Any, mapping: TableMapping) -> Generator[Record]:
     """Yields the records of a path, a binary stream, or a table of pandas or Arrow.
 
     Raises:
@@ -66,7 +66,7 @@ def opened_source(source: Any) -> Iterator[OpenSource]:
         elif hasattr(source, "readinto"):
             path = stack.enter_context(_copied(source))
 
-        def read(mapping: TableMapping) -> Generator[Record, None, None]:
+        def read(mapping: TableMapping) -> Generator[Record]:
             if path is None:
                 yield from read_arrow(_arrow_table(source), f"the {type(source).__name__}", mapping)
             elif path.is_dir():

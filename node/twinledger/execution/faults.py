@@ -9,7 +9,7 @@ from reading this node's own state.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeVar, TypeVarTuple
+from typing import Final
 
 from twinledger.execution.results import JudgedState
 from twinledger.ledger.catalogue import REJECTIONS
@@ -17,14 +17,11 @@ from twinledger.ledger.catalogue.governance import RECOVERY
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
 
-Arguments = TypeVarTuple("Arguments")
-T = TypeVar("T")
-
 _REFUSALS: Final = REJECTIONS.union(RECOVERY)
 _ENDS_THE_TRANSACTION: Final = frozenset({Code.RULE_TOO_COSTLY, Code.EXECUTION_FAULT})
 
 
-def attempt(judge: Callable[[*Arguments], T], *args: *Arguments) -> T | LedgerError:
+def attempt[*Arguments, T](judge: Callable[[*Arguments], T], *args: *Arguments) -> T | LedgerError:
     """Calls a function and returns its result, or the refusal that it raised.
 
     Any other exception becomes the cause of an EXECUTION_FAULT: this program did not foresee the
@@ -68,7 +65,9 @@ class OwnState:
         self._reader = reader
         self._failure: Exception | None = None
 
-    def attempt(self, judge: Callable[[*Arguments], T], *args: *Arguments) -> T | LedgerError:
+    def attempt[T, *Arguments](
+        self, judge: Callable[[*Arguments], T], *args: *Arguments
+    ) -> T | LedgerError:
         """Calls a function that reads this state, as the module's `attempt` does.
 
         Raises:

@@ -11,10 +11,8 @@ import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
-Target = TypeVar("Target")
-"""What a migration works on, such as a connection inside a transaction."""
 Progress: TypeAlias = Callable[[int, int], None]
 """Takes how many items are done, and how many there are."""
 
@@ -24,7 +22,7 @@ logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Migration(Generic[Target]):
+class Migration[Target]:
     """The step from one version to the next. Once it is released, its result must never change.
 
     Attributes:
@@ -40,7 +38,7 @@ class Migration(Generic[Target]):
 
 
 @dataclass(slots=True)
-class Format(Generic[Target]):
+class Format[Target]:
     """The versions of one kind of store.
 
     Attributes:

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from twinledger.files import access_lists
 
@@ -25,7 +25,6 @@ if sys.platform == "win32":
 if TYPE_CHECKING:
     from concurrent.futures import Future
 
-Result = TypeVar("Result")
 
 NAME: Final = {"linux": "Linux", "darwin": "macOS", "win32": "Windows"}.get(
     sys.platform, sys.platform
@@ -109,7 +108,7 @@ def rename(source: Path, target: Path) -> None:
         source.replace(target)
 
 
-def when_free(action: Callable[[], Result]) -> Result:
+def when_free[Result](action: Callable[[], Result]) -> Result:
     """Repeats an action for two seconds while Windows refuses it.
 
     It does so as long as another process, such as a virus scanner, has the file open.
@@ -396,7 +395,7 @@ def _refuse_stream(path: Path) -> None:
 # Signals, waiting and time
 
 
-def run_with_sockets(work: Coroutine[Any, Any, Result]) -> Result:
+def run_with_sockets[Result](work: Coroutine[Any, Any, Result]) -> Result:
     """Is `asyncio.run` with a loop that has `add_reader`, which the default of Windows lacks."""
     import asyncio
 
@@ -422,7 +421,7 @@ async def until_stopped(work: Coroutine[Any, Any, object]) -> None:
         await task
 
 
-def result_of(future: "Future[Result]") -> Result:
+def result_of[Result](future: Future[Result]) -> Result:
     """Waits for another thread in a way that Ctrl-C interrupts."""
     while sys.platform == "win32" and not future.done():
         with suppress(TimeoutError):
@@ -450,9 +449,7 @@ async def until_readable(file: io.IOBase) -> None:
 
 
 def now_us() -> int:
-    """Returns a sample's time. Before 3.13, Python's clock moves in steps of 16 ms on Windows."""
-    if sys.platform == "win32":
-        return windows.now_us()
+    """Returns the microseconds since 1970."""
     return time.time_ns() // 1000
 
 

@@ -5,7 +5,7 @@ import tomllib
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, Final, TypeVar, get_args
+from typing import Any, Final, get_args
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
@@ -28,10 +28,7 @@ class Section(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
-Whole = TypeVar("Whole", bound=Section)
-
-
-def read_settings(
+def read_settings[Whole: Section](
     path: Path, model: type[Whole], variables: Mapping[str, str] = _NONE, text: str | None = None
 ) -> Whole:
     """Reads and checks a file. Validators get its folder as their context.

@@ -38,8 +38,6 @@ _EVERYONE, _AUTHENTICATED_USERS, _USERS = "S-1-1-0", "S-1-5-11", "S-1-5-32-545"
 ALL_USERS: Final = frozenset({_EVERYONE, _AUTHENTICATED_USERS, _USERS})
 _DESCRIPTOR_BYTES_MAX: Final = 2**17
 _NAME_LENGTH_MAX: Final = 257
-_EPOCH_US: Final = 11_644_473_600 * 10**6
-"""From 1601, where the clock of Windows starts, to 1970."""
 _INVALID_FUNCTION, _LOCK_VIOLATION, _NOT_SUPPORTED = 1, 33, 50
 _LOCKED_BYTE: Final = 2**30
 """Nobody else can read a locked byte, so it lies far beyond a lock file's content."""
@@ -172,13 +170,6 @@ def _sid_text(sid: LPVOID) -> str:
         return str(text.value)
     finally:
         _kernel.LocalFree(text)
-
-
-def now_us() -> int:
-    """Returns the precise time since 1970."""
-    tenths_of_us = ctypes.c_uint64()
-    _kernel.GetSystemTimePreciseAsFileTime(byref(tenths_of_us))
-    return tenths_of_us.value // 10 - _EPOCH_US
 
 
 def is_console(descriptor: int) -> bool:

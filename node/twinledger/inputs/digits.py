@@ -33,7 +33,7 @@ def doubtful_numerals(text: str) -> list[str]:
     if _ANY_OF_THESE.search(text):  # most texts need no second parsing
         try:
             json.loads(text, parse_int=str, parse_float=numerals.append)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return []
     return [each for each in numerals if loses_digits(each)]
 

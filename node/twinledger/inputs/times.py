@@ -64,7 +64,7 @@ def read_time(text: str, dialect: Dialect, now_us: int) -> int | None:
         return None
     try:
         time_us, zoneless = parse_time(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return None if zoneless and dialect.needs_zone else time_us
 
@@ -147,7 +147,7 @@ def rfc_3339(text: str) -> str | None:
     try:
         time_us, zoneless = parse_time(text)
         return None if zoneless else Timestamp(time_us).isoformat()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

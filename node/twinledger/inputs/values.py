@@ -42,7 +42,7 @@ def is_json(text: str) -> bool:
     """Returns whether a text has the syntax of JSON, whether or not it can be stored."""
     try:
         json.loads(text, parse_int=str)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 

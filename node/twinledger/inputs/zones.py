@@ -50,7 +50,7 @@ def read_zone(name: str, dialect: Dialect) -> tzinfo | None:
         return timezone(ahead_us * MICROSECOND)
     try:
         return ZoneInfo(name) if dialect.takes_name(name) else None
-    except (ZoneInfoNotFoundError, ValueError, OSError, RecursionError):  # one import for each /
+    except ZoneInfoNotFoundError, ValueError, OSError, RecursionError:  # one import for each /
         return None
 
 

@@ -11,9 +11,7 @@ base class, an `InitVar` or `KW_ONLY`, or needs other options.
 from copy import copy
 from dataclasses import Field, FrozenInstanceError, dataclass, field
 from inspect import get_annotations
-from typing import Any, ClassVar, Final, TypeVar, dataclass_transform, get_origin
-
-Value = TypeVar("Value")
+from typing import Any, ClassVar, Final, dataclass_transform, get_origin
 
 _GENERATED: Final[dict[str, dict[str, bool]]] = {
     "__init__": {"init": True, "frozen": True},
@@ -39,7 +37,7 @@ _SHARED: Final = {
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
-def frozen(declared: type[Value]) -> type[Value]:
+def frozen[Value](declared: type[Value]) -> type[Value]:
     """Decorates a class as `@dataclass(frozen=True, slots=True)` does."""
     if declared.__bases__ != (object,):
         raise TypeError(f"{declared.__name__} has a base class, so it needs @dataclass")

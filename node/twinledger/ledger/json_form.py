@@ -18,7 +18,7 @@ from collections.abc import Collection, Mapping, MutableMapping
 from enum import Enum, Flag
 from functools import cache
 from pathlib import PurePath
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
@@ -29,8 +29,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import excerpt
 from twinledger.ledger.wire import is_repeated
-
-M = TypeVar("M", bound=Message)
 
 MAX_CHARACTERS: Final = 16 * 2**20
 """The longest text that is parsed: 16 times the largest transaction a consortium may allow."""
@@ -260,7 +258,7 @@ def unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return entries
 
 
-def message_from_json(message_type: type[M], content: Any, path: str = "") -> M:
+def message_from_json[M: Message](message_type: type[M], content: Any, path: str = "") -> M:
     """Returns the message that parsed JSON describes.
 
     Only the form is checked. Whether an operation is complete and valid is for the ledger to judge.
@@ -317,7 +315,7 @@ def _set_field(message: Message, field: Any, content: Any, path: str, depth_left
     if isinstance(target, MutableMapping):  # the contract's maps are all from text to text
         try:
             target.update({**content})
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             refuse(path, "expected an object of texts")
     elif is_repeated(field) and not isinstance(content, list):
         refuse(path, "expected a list")

@@ -6,15 +6,13 @@ is valid only if serializing it gives exactly its bytes: ``docs/formats``, "Mess
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from google.protobuf.message import DecodeError, EncodeError, Message
 from librt.strings import BytesWriter
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.ledger.errors import Code, LedgerError
-
-M = TypeVar("M", bound=Message)
 
 _SIZED: Final = 2
 _FIXED_SIZES: Final = {1: 8, 5: 4}
@@ -24,7 +22,7 @@ _BYTES_PER_SEARCHED_FIELD: Final = 12
 _SURPLUS: Final = "has its default value, is written twice, or is not the only field of its oneof"
 
 
-def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
+def read_message[M: Message](kind: type[M], raw: bytes, *, newer: bool = False) -> M:
     """Parses a message, and checks that the bytes are its canonical encoding.
 
     Args:
@@ -44,7 +42,7 @@ def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
         if written == raw:
             return message
         size = kind.FromString(raw).ByteSize()  # with the unknown fields
-    except (DecodeError, EncodeError, ValueError, RecursionError):
+    except DecodeError, EncodeError, ValueError, RecursionError:
         # The pure-Python runtime lets UnicodeDecodeError through.
         raise LedgerError(Code.MALFORMED, f"it is no {kind.DESCRIPTOR.name}") from None
     name, difference = kind.DESCRIPTOR.name, _first_difference(kind.DESCRIPTOR, raw, written)

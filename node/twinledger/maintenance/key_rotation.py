@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from twinledger.client import Ledger, Node, Operation, Profile, Rejected, TransactionReceipt
 from twinledger.client.operations import update_node
@@ -45,9 +45,6 @@ _PRESENTED_SECONDS: Final = 30.0
 _POLL_SECONDS: Final = 0.1
 
 
-Result = TypeVar("Result")
-
-
 class RotationLedger(Protocol):
     """Runs work on the ledger as an admin of the node's member."""
 
@@ -55,10 +52,10 @@ class RotationLedger(Protocol):
     def profile_file(self) -> Path | None:
         """The profile that names the nodes; a rotation records the new certificate in it."""
 
-    def run(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
+    def run[Result](self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
         """Connects, does the work, and disconnects."""
 
-    def run_up_to_date(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
+    def run_up_to_date[Result](self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
         """Like `run`, but reads see everything that several members' nodes have executed."""
 
 

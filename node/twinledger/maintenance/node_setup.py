@@ -109,7 +109,7 @@ def local_address(public: str) -> str:
         family = socket.AF_INET6 if ipaddress.ip_address(host).version == 6 else socket.AF_INET  # noqa: PLR2004
         with socket.socket(family) as trial:
             trial.bind((host, 0))
-    except (ValueError, OSError):  # a name, or the address of another machine
+    except ValueError, OSError:  # a name, or the address of another machine
         return f"{'[::]' if ':' in host else '0.0.0.0'}:{port}"  # noqa: S104
     return public
 

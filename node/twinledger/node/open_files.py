@@ -9,7 +9,7 @@ import logging
 import resource
 import time
 from collections.abc import Callable
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.configuration import ConnectionsSection
@@ -29,8 +29,6 @@ _LEAST_LIMIT: Final = (_OWN + _LEAST) * _DATABASES // (_DATABASES - 1)
 _PAUSE_S: Final = 0.1
 _TRIES: Final = 100
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 
 logger = logging.getLogger(__name__)
 
@@ -72,7 +70,7 @@ def shares_of(wanted: ConnectionsSection) -> ConnectionsSection:
     return wanted.model_copy(update=shares)
 
 
-def when_files_open(
+def when_files_open[**Arguments, Result](
     action: Callable[Arguments, Result], *args: Arguments.args, **kwargs: Arguments.kwargs
 ) -> Result:
     """Runs an action, and retries it for some seconds while no more files can be opened.

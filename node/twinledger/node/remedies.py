@@ -77,7 +77,7 @@ def commands_to_initialise(config: Path) -> str:
         if any(map(paths.exists, (config, folder / "data", folder / ADMIN_PROFILE))):
             return ""
         load_join(join)
-    except (LedgerError, OSError):
+    except LedgerError, OSError:
         return ""  # no folder of `join init`: the path is simply wrong
     founding = Step.SET_UP_NODE.inline(folder=folder)
     joining = Step.SET_UP_NEWCOMER.inline(folder=folder)

@@ -8,7 +8,7 @@ import struct
 from collections.abc import Iterable
 from enum import StrEnum
 from itertools import pairwise
-from typing import Any, Final, NoReturn, Self, TypeVar
+from typing import Any, Final, NoReturn, Self
 
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -28,7 +28,6 @@ INPUTS_MAX: Final = 32
 TEXT_CHARACTERS_MAX: Final = 500
 
 _SAMPLE: Final = struct.Struct(">qd")
-_Entry = TypeVar("_Entry")
 
 
 class PredictionKind(StrEnum):
@@ -248,7 +247,7 @@ def _number(value: Any, name: str) -> float:
     return float(value)
 
 
-def _typed(value: object, kind: type[_Entry], name: str) -> _Entry:
+def _typed[Entry](value: object, kind: type[Entry], name: str) -> Entry:
     if type(value) is not kind:
         _refuse(f"{name} must be of the type {kind.__name__}")
     return value

@@ -121,7 +121,7 @@ def score_forecasts(points: Sequence[ComparedPoint]) -> ForecastScore:
             own += weight * abs(error)
             naive += weight * abs(each.baseline - actual.number)
     # Squares could overflow.
-    norm = math.hypot(*map(mul, errors, map(math.sqrt, weights)))
+    norm = math.hypot(*map(mul, errors, map(math.sqrt, weights), strict=False))
     return ForecastScore(
         *counts,
         mae=fmean([*map(abs, errors)], weights),

@@ -11,14 +11,13 @@ from collections.abc import Callable
 from dataclasses import fields, is_dataclass
 from functools import cache, partial
 from types import UnionType
-from typing import Any, Final, NoReturn, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Any, Final, NoReturn, cast, get_args, get_origin, get_type_hints
 
 from twinledger.ledger.canonical import CanonicalValue, decode_first, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.proofs.claims import CLAIMS, Claim
 
-R = TypeVar("R")
 FIRST_LINE: Final = b"twinledger-proof/v1\n"
 MAX_BYTES: Final = 16 << 20
 _KEYS: Final = {"anchor", "changes", "head", "claim"}
@@ -203,7 +202,7 @@ def _to_value(record: Any) -> CanonicalValue:
     return {name: each for name, each in entries.items() if each or name not in optional}
 
 
-def _read_record(kind: type[R], value: CanonicalValue) -> R:
+def _read_record[R](kind: type[R], value: CanonicalValue) -> R:
     """Reads a record from a decoded canonical value.
 
     Raises:
@@ -246,7 +245,7 @@ def _read_fields(kind: Any, readers: dict[str, Callable[[Any], Any]], value: Any
     return kind(**{name: read(entries[name]) for name, read in readers.items()})
 
 
-def _exactly(kind: type[R], value: Any) -> R:
+def _exactly[R](kind: type[R], value: Any) -> R:
     """Returns the value if it has exactly this type; a bool is not accepted as an int."""
     if type(value) is not kind:
         raise LedgerError(Code.PROOF_MALFORMED, f"a value is not of type {kind.__name__}")

@@ -231,7 +231,7 @@ class Inference:
                 variables = {**variables, argument.variable: _element(arguments[0])}
             arguments.append(self._type(argument, variables))
         if self._converts and name in _ON_INSTANTS and all(map(_is_about_time, arguments)):
-            arguments = [*map(self._as_instant, message.arguments, arguments)]
+            arguments = [*map(self._as_instant, message.arguments, arguments, strict=False)]
         self._check_times(message, arguments)
         if name == ".":
             result = part_type(arguments[0], message.arguments[1].literal.string_value)

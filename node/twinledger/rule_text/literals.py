@@ -62,7 +62,7 @@ def string(token: str, offset: int) -> str | bytes:
             pieces.append(_unescaped(match, start + match.start(), in_bytes="b" in prefix))
             end = match.end()
         raw = b"".join([*pieces, body[end:].encode()])
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise TextError(offset, "this text has a code that is no character; remove it") from None
     return raw if "b" in prefix else raw.decode()
 

@@ -42,7 +42,7 @@ class Page:
         self._packed_salts = salts or b"\x00" + secrets.token_bytes(_SEED_BYTES)
         each_salt = iter(_unpack_salts(self._packed_salts, sum([not it.blank for it in leaves])))
         self._salts = [b"" if leaf.blank else next(each_salt) for leaf in leaves]
-        self._nodes = list(map(Leaf.node, leaves, self._salts))
+        self._nodes = list(map(Leaf.node, leaves, self._salts, strict=False))
         self._tree = tree.Tree(self._nodes)
         self.node = self._tree.root
 
@@ -126,7 +126,7 @@ class Page:
             values = columns.from_numbers(kinds[0], unpack_column(numbers, samples))
             if set(counts) == {1} and not segments and all(map(math.isfinite, values)):
                 return _WidePage(keys, times, values, salts)
-        spans = map(slice, accumulate(counts, initial=0), accumulate(counts))
+        spans = map(slice, accumulate(counts, initial=0), accumulate(counts), strict=False)
         result = [
             Leaf(key, times[span], values[span], segments[span], [])
             for key, span in zip(keys, spans, strict=True)
@@ -142,7 +142,9 @@ class _WidePage(Page):
     def __init__(self, keys: list[int], times: list[int], values: list[Any], salts: bytes) -> None:
         self._keys, self._times, self._values = keys, times, values
         self._packed_salts, self._salts = salts, _unpack_salts(salts, len(keys))
-        self._nodes = list(map(ONE_NUMBER[type(values[0])], keys, self._salts, times, values))
+        self._nodes = list(
+            map(ONE_NUMBER[type(values[0])], keys, self._salts, times, values, strict=False)
+        )
         self._tree = tree.Tree(self._nodes)
         self.node = self._tree.root
 

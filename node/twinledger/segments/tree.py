@@ -59,7 +59,7 @@ class Tree:
         while larger or len(nodes) > 1:
             if level in larger:  # a node begins with its least key
                 nodes = sorted(nodes + larger.pop(level))
-            parents = list(map(parent, nodes[::2], nodes[1::2]))
+            parents = list(map(parent, nodes[::2], nodes[1::2], strict=False))
             self._levels.append((parents, nodes))
             level, nodes = level + 1, parents + nodes[len(nodes) & ~1 :]
         self.root = nodes[0]

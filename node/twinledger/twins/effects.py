@@ -109,7 +109,7 @@ class EffectRecord:
         try:
             arguments = _to_arguments(operation_pb2.Operation.DESCRIPTOR, fields[-1])
             return operation_pb2.Operation(**arguments)
-        except (KeyError, TypeError, ValueError, AttributeError):
+        except KeyError, TypeError, ValueError, AttributeError:
             raise LedgerError(Code.MALFORMED, "an effect's operation is malformed") from None
 
 

@@ -292,7 +292,7 @@ def _read_rule(key: str, stored: str) -> Rule:
             Permission(int(permissions)),
             _read_time(expires),
         )
-    except (KeyError, ValueError, LedgerError):
+    except KeyError, ValueError, LedgerError:
         raise _damaged() from None
 
 
@@ -306,7 +306,7 @@ def _read_sign_off(path: str, stored: str) -> SignOff:
             tuple([Subject.parse(party) for party in parties]),
             _read_time(expires),
         )
-    except (ValueError, LedgerError):
+    except ValueError, LedgerError:
         raise _damaged() from None
 
 

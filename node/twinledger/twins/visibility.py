@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.ledger.errors import Code, LedgerError
@@ -34,11 +33,9 @@ from twinledger.twins.state_kinds import (
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.operation_pb2 import Operation
 
-State_co = TypeVar("State_co", bound=StateView, covariant=True)
-
 
 @dataclass(frozen=True, slots=True)
-class Visibility(Generic[State_co]):
+class Visibility[State_co: StateView]:
     """The twins of one state, as one identity (the caller) may see them.
 
     Attributes:

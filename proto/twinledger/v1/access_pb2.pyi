@@ -3,28 +3,28 @@
 isort:skip_file
 Access: who may do what to which part of a twin."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.internal.enum_type_wrapper
-import google.protobuf.message
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+import builtins as _builtins
 import sys
-import typing
+import typing as _typing
 
 if sys.version_info >= (3, 10):
-    import typing as typing_extensions
+    from typing import TypeAlias as _TypeAlias
 else:
-    import typing_extensions
+    from typing_extensions import TypeAlias as _TypeAlias
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+DESCRIPTOR: _descriptor.FileDescriptor
 
 class _Permission:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _PermissionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Permission.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _PermissionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Permission.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     PERMISSION_UNSPECIFIED: _Permission.ValueType  # 0
     """Invalid; the ledger refuses it."""
     PERMISSION_READ: _Permission.ValueType  # 1
@@ -61,14 +61,14 @@ PERMISSION_COMMAND: Permission.ValueType  # 6
 """Send commands to the twin's devices."""
 PERMISSION_CORRECT: Permission.ValueType  # 7
 """Protocol 2. Replace and withdraw samples."""
-global___Permission = Permission
+Global___Permission: _TypeAlias = Permission  # noqa: Y015
 
 class _Effect:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _EffectEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Effect.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _EffectEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Effect.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     EFFECT_UNSPECIFIED: _Effect.ValueType  # 0
     """Invalid; the ledger refuses it."""
     EFFECT_GRANT: _Effect.ValueType  # 1
@@ -85,75 +85,79 @@ EFFECT_GRANT: Effect.ValueType  # 1
 """Grants them."""
 EFFECT_REVOKE: Effect.ValueType  # 2
 """Revokes them; overrides a grant at the same path."""
-global___Effect = Effect
+Global___Effect: _TypeAlias = Effect  # noqa: Y015
 
-@typing.final
-class AccessRule(google.protobuf.message.Message):
+@_typing.final
+class AccessRule(_message.Message):
     """One rule of a twin's policy. A policy holds one rule for each path, subject and effect."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PATH_FIELD_NUMBER: builtins.int
-    SUBJECT_FIELD_NUMBER: builtins.int
-    EFFECT_FIELD_NUMBER: builtins.int
-    PERMISSIONS_FIELD_NUMBER: builtins.int
-    EXPIRES_AT_US_FIELD_NUMBER: builtins.int
-    path: builtins.str
+    PATH_FIELD_NUMBER: _builtins.int
+    SUBJECT_FIELD_NUMBER: _builtins.int
+    EFFECT_FIELD_NUMBER: _builtins.int
+    PERMISSIONS_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_US_FIELD_NUMBER: _builtins.int
+    path: _builtins.str
     """The part of the twin that it covers, including everything below: empty for the whole twin;
     reported, desired, telemetry, command, event or file, followed by segments of the name of a
     property, series, command, event or file; or relationship, followed by a name and a target.
     """
-    subject: builtins.str
+    subject: _builtins.str
     """Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or
     identity:MEMBER/NAME, where ROLE is admin, delegate, operator, device or auditor. Under protocol 3
     also custodian and custodian:ROLE, for the member that has the twin's thing at the time.
     """
-    effect: global___Effect.ValueType
+    effect: Global___Effect.ValueType
     """Whether the permissions are granted or revoked."""
-    expires_at_us: builtins.int
+    expires_at_us: _builtins.int
     """The block time at which the rule expires; microseconds since 1970. Absent: never."""
-    @property
-    def permissions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[global___Permission.ValueType]:
+    @_builtins.property
+    def permissions(self) -> _containers.RepeatedScalarFieldContainer[Global___Permission.ValueType]:
         """The permissions: at least one, each once."""
 
     def __init__(
         self,
         *,
-        path: builtins.str = ...,
-        subject: builtins.str = ...,
-        effect: global___Effect.ValueType = ...,
-        permissions: collections.abc.Iterable[global___Permission.ValueType] | None = ...,
-        expires_at_us: builtins.int | None = ...,
+        path: _builtins.str = ...,
+        subject: _builtins.str = ...,
+        effect: Global___Effect.ValueType = ...,
+        permissions: _abc.Iterable[Global___Permission.ValueType] | None = ...,
+        expires_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expires_at_us", b"_expires_at_us", "expires_at_us", b"expires_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expires_at_us", b"_expires_at_us", "effect", b"effect", "expires_at_us", b"expires_at_us", "path", b"path", "permissions", b"permissions", "subject", b"subject"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_expires_at_us", b"_expires_at_us"]) -> typing.Literal["expires_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expires_at_us", b"_expires_at_us", "expires_at_us", b"expires_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expires_at_us", b"_expires_at_us", "effect", b"effect", "expires_at_us", b"expires_at_us", "path", b"path", "permissions", b"permissions", "subject", b"subject"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expires_at_us: _TypeAlias = _typing.Literal["expires_at_us"]  # noqa: Y015
+    _WhichOneofArgType__expires_at_us: _TypeAlias = _typing.Literal["_expires_at_us", b"_expires_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expires_at_us) -> _WhichOneofReturnType__expires_at_us | None: ...
 
-global___AccessRule = AccessRule
+Global___AccessRule: _TypeAlias = AccessRule  # noqa: Y015
 
-@typing.final
-class SignOff(google.protobuf.message.Message):
+@_typing.final
+class SignOff(_message.Message):
     """Requires the signatures of several parties. A policy holds one sign-off for each path."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PATH_FIELD_NUMBER: builtins.int
-    PERMISSIONS_FIELD_NUMBER: builtins.int
-    REQUIRED_FIELD_NUMBER: builtins.int
-    PARTIES_FIELD_NUMBER: builtins.int
-    EXPIRES_AT_US_FIELD_NUMBER: builtins.int
-    path: builtins.str
+    PATH_FIELD_NUMBER: _builtins.int
+    PERMISSIONS_FIELD_NUMBER: _builtins.int
+    REQUIRED_FIELD_NUMBER: _builtins.int
+    PARTIES_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_US_FIELD_NUMBER: _builtins.int
+    path: _builtins.str
     """The part of the twin that it covers, including everything below; as in AccessRule."""
-    required: builtins.int
+    required: _builtins.int
     """How many parties must sign: at least 1, at most the number of parties."""
-    expires_at_us: builtins.int
+    expires_at_us: _builtins.int
     """The block time at which the sign-off expires; microseconds since 1970. Absent: never."""
-    @property
-    def permissions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[global___Permission.ValueType]:
+    @_builtins.property
+    def permissions(self) -> _containers.RepeatedScalarFieldContainer[Global___Permission.ValueType]:
         """The permissions whose use needs the signatures: at least one, each once, and not read."""
 
-    @property
-    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def parties(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Who may sign: subjects that name a member or an identity, each once. Each author counts for
         one party.
         """
@@ -161,14 +165,18 @@ class SignOff(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        path: builtins.str = ...,
-        permissions: collections.abc.Iterable[global___Permission.ValueType] | None = ...,
-        required: builtins.int = ...,
-        parties: collections.abc.Iterable[builtins.str] | None = ...,
-        expires_at_us: builtins.int | None = ...,
+        path: _builtins.str = ...,
+        permissions: _abc.Iterable[Global___Permission.ValueType] | None = ...,
+        required: _builtins.int = ...,
+        parties: _abc.Iterable[_builtins.str] | None = ...,
+        expires_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expires_at_us", b"_expires_at_us", "expires_at_us", b"expires_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expires_at_us", b"_expires_at_us", "expires_at_us", b"expires_at_us", "parties", b"parties", "path", b"path", "permissions", b"permissions", "required", b"required"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_expires_at_us", b"_expires_at_us"]) -> typing.Literal["expires_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expires_at_us", b"_expires_at_us", "expires_at_us", b"expires_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expires_at_us", b"_expires_at_us", "expires_at_us", b"expires_at_us", "parties", b"parties", "path", b"path", "permissions", b"permissions", "required", b"required"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expires_at_us: _TypeAlias = _typing.Literal["expires_at_us"]  # noqa: Y015
+    _WhichOneofArgType__expires_at_us: _TypeAlias = _typing.Literal["_expires_at_us", b"_expires_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expires_at_us) -> _WhichOneofReturnType__expires_at_us | None: ...
 
-global___SignOff = SignOff
+Global___SignOff: _TypeAlias = SignOff  # noqa: Y015

@@ -3,28 +3,28 @@
 isort:skip_file
 Blocks: the entries of the replicated log."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.internal.enum_type_wrapper
-import google.protobuf.message
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+import builtins as _builtins
 import sys
-import typing
+import typing as _typing
 
-if sys.version_info >= (3, 10):
-    import typing as typing_extensions
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
 else:
-    import typing_extensions
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+DESCRIPTOR: _descriptor.FileDescriptor
 
 class _EntryKind:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _EntryKindEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_EntryKind.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _EntryKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_EntryKind.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     ENTRY_KIND_UNSPECIFIED: _EntryKind.ValueType  # 0
     """Invalid; it is refused."""
     ENTRY_KIND_BLOCK: _EntryKind.ValueType  # 1
@@ -41,162 +41,178 @@ ENTRY_KIND_BLOCK: EntryKind.ValueType  # 1
 """A block of transactions, perhaps empty."""
 ENTRY_KIND_CONFIGURATION: EntryKind.ValueType  # 2
 """A change of the set of nodes that order blocks."""
-global___EntryKind = EntryKind
+Global___EntryKind: _TypeAlias = EntryKind  # noqa: Y015
 
-@typing.final
-class BlockBody(google.protobuf.message.Message):
+@_typing.final
+class BlockBody(_message.Message):
     """The payload of a block's log entry. An empty payload is an empty block at its parent's time."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TIME_US_FIELD_NUMBER: builtins.int
-    TRANSACTIONS_FIELD_NUMBER: builtins.int
-    time_us: builtins.int
+    TIME_US_FIELD_NUMBER: _builtins.int
+    TRANSACTIONS_FIELD_NUMBER: _builtins.int
+    time_us: _builtins.int
     """The leader's clock; microseconds since 1970. Block time = max(parent's block time, this)."""
-    @property
-    def transactions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def transactions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Serialized SignedTransactions, in the order they are executed."""
 
     def __init__(
         self,
         *,
-        time_us: builtins.int = ...,
-        transactions: collections.abc.Iterable[builtins.bytes] | None = ...,
+        time_us: _builtins.int = ...,
+        transactions: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["time_us", b"time_us", "transactions", b"transactions"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["time_us", b"time_us", "transactions", b"transactions"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___BlockBody = BlockBody
+Global___BlockBody: _TypeAlias = BlockBody  # noqa: Y015
 
-@typing.final
-class Block(google.protobuf.message.Message):
+@_typing.final
+class Block(_message.Message):
     """A block as a node serves it. Every byte string is exactly what was hashed; docs/formats describes
     the layouts of header and receipts.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEADER_FIELD_NUMBER: builtins.int
-    KIND_FIELD_NUMBER: builtins.int
-    TRANSACTIONS_FIELD_NUMBER: builtins.int
-    RECEIPTS_FIELD_NUMBER: builtins.int
-    REFUSALS_FIELD_NUMBER: builtins.int
-    header: builtins.bytes
+    HEADER_FIELD_NUMBER: _builtins.int
+    KIND_FIELD_NUMBER: _builtins.int
+    TRANSACTIONS_FIELD_NUMBER: _builtins.int
+    RECEIPTS_FIELD_NUMBER: _builtins.int
+    REFUSALS_FIELD_NUMBER: _builtins.int
+    header: _builtins.bytes
     """The header's bytes; its hash is SHA-256("twinledger/v1/header\\0" + header)."""
-    kind: global___EntryKind.ValueType
+    kind: Global___EntryKind.ValueType
     """The log entry's kind."""
-    @property
-    def transactions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def transactions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Serialized SignedTransactions; the leaves of the header's transactions root."""
 
-    @property
-    def receipts(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def receipts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Canonical receipts, one for each transaction; without the effects of rules, which they hold,
         they are the leaves of the header's receipts root.
         """
 
-    @property
-    def refusals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Refusal]:
+    @_builtins.property
+    def refusals(self) -> _containers.RepeatedCompositeFieldContainer[Global___Refusal]:
         """Why transactions had no effect or rules failed, as this node determined. No hash covers this."""
 
     def __init__(
         self,
         *,
-        header: builtins.bytes = ...,
-        kind: global___EntryKind.ValueType = ...,
-        transactions: collections.abc.Iterable[builtins.bytes] | None = ...,
-        receipts: collections.abc.Iterable[builtins.bytes] | None = ...,
-        refusals: collections.abc.Iterable[global___Refusal] | None = ...,
+        header: _builtins.bytes = ...,
+        kind: Global___EntryKind.ValueType = ...,
+        transactions: _abc.Iterable[_builtins.bytes] | None = ...,
+        receipts: _abc.Iterable[_builtins.bytes] | None = ...,
+        refusals: _abc.Iterable[Global___Refusal] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["header", b"header", "kind", b"kind", "receipts", b"receipts", "refusals", b"refusals", "transactions", b"transactions"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["header", b"header", "kind", b"kind", "receipts", b"receipts", "refusals", b"refusals", "transactions", b"transactions"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Block = Block
+Global___Block: _TypeAlias = Block  # noqa: Y015
 
-@typing.final
-class Refusal(google.protobuf.message.Message):
+@_typing.final
+class Refusal(_message.Message):
     """Why a transaction of a block had no effect, or why a rule failed after a committed one."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    INDEX_FIELD_NUMBER: builtins.int
-    CODE_FIELD_NUMBER: builtins.int
-    FAILED_OPERATION_FIELD_NUMBER: builtins.int
-    index: builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    CODE_FIELD_NUMBER: _builtins.int
+    FAILED_OPERATION_FIELD_NUMBER: _builtins.int
+    index: _builtins.int
     """The transaction's position in the block, from 0."""
-    code: builtins.str
+    code: _builtins.str
     """The code of the error; see docs/errors."""
-    failed_operation: builtins.int
+    failed_operation: _builtins.int
     """Which operation failed, from 0. Absent when none did. For a rule, the position of its RULE_FAILED."""
     def __init__(
         self,
         *,
-        index: builtins.int = ...,
-        code: builtins.str = ...,
-        failed_operation: builtins.int | None = ...,
+        index: _builtins.int = ...,
+        code: _builtins.str = ...,
+        failed_operation: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "failed_operation", b"failed_operation"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "code", b"code", "failed_operation", b"failed_operation", "index", b"index"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_failed_operation", b"_failed_operation"]) -> typing.Literal["failed_operation"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_failed_operation", b"_failed_operation", "failed_operation", b"failed_operation"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failed_operation", b"_failed_operation", "code", b"code", "failed_operation", b"failed_operation", "index", b"index"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__failed_operation: _TypeAlias = _typing.Literal["failed_operation"]  # noqa: Y015
+    _WhichOneofArgType__failed_operation: _TypeAlias = _typing.Literal["_failed_operation", b"_failed_operation"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__failed_operation) -> _WhichOneofReturnType__failed_operation | None: ...
 
-global___Refusal = Refusal
+Global___Refusal: _TypeAlias = Refusal  # noqa: Y015
 
-@typing.final
-class Receipt(google.protobuf.message.Message):
+@_typing.final
+class Receipt(_message.Message):
     """The outcome of a transaction in its block, decoded for reading."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    @typing.final
-    class FieldsEntry(google.protobuf.message.Message):
-        DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    @_typing.final
+    class FieldsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
 
-        KEY_FIELD_NUMBER: builtins.int
-        VALUE_FIELD_NUMBER: builtins.int
-        key: builtins.str
-        value: builtins.str
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
         def __init__(
             self,
             *,
-            key: builtins.str = ...,
-            value: builtins.str = ...,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
         ) -> None: ...
-        def ClearField(self, field_name: typing.Literal["key", b"key", "value", b"value"]) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-    TRANSACTION_ID_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    INDEX_FIELD_NUMBER: builtins.int
-    OUTCOME_FIELD_NUMBER: builtins.int
-    FAILED_OPERATION_FIELD_NUMBER: builtins.int
-    EVENTS_FIELD_NUMBER: builtins.int
-    BLOCK_TIME_US_FIELD_NUMBER: builtins.int
-    CODE_FIELD_NUMBER: builtins.int
-    DETAIL_FIELD_NUMBER: builtins.int
-    FIELDS_FIELD_NUMBER: builtins.int
-    transaction_id: builtins.bytes
+    TRANSACTION_ID_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    OUTCOME_FIELD_NUMBER: _builtins.int
+    FAILED_OPERATION_FIELD_NUMBER: _builtins.int
+    EVENTS_FIELD_NUMBER: _builtins.int
+    BLOCK_TIME_US_FIELD_NUMBER: _builtins.int
+    CODE_FIELD_NUMBER: _builtins.int
+    DETAIL_FIELD_NUMBER: _builtins.int
+    FIELDS_FIELD_NUMBER: _builtins.int
+    transaction_id: _builtins.bytes
     """The transaction's id, 32 bytes."""
-    height: builtins.int
+    height: _builtins.int
     """The block that holds it."""
-    index: builtins.int
+    index: _builtins.int
     """Its position in that block, from 0."""
-    outcome: builtins.str
+    outcome: _builtins.str
     """COMMITTED, or REJECTED when it had no effect."""
-    failed_operation: builtins.int
+    failed_operation: _builtins.int
     """Which operation failed, from 0. Absent when none did. This field and the code are unproven:
     no hash covers them.
     """
-    block_time_us: builtins.int
+    block_time_us: _builtins.int
     """The block's time; microseconds since 1970."""
-    code: builtins.str
+    code: _builtins.str
     """The code of the error that rejected it, see docs/errors; empty when it was committed."""
-    detail: builtins.str
+    detail: _builtins.str
     """The particulars of that error, for a person; unproven, and at most 400 characters. Sent only to
     the transaction's first author and to those who may read everything.
     """
-    @property
-    def events(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ReceiptEvent]:
+    @_builtins.property
+    def events(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReceiptEvent]:
         """One for each operation; then, for each firing of a rule, its own and one for each of its effects."""
 
-    @property
-    def fields(self) -> google.protobuf.internal.containers.ScalarMap[builtins.str, builtins.str]:
+    @_builtins.property
+    def fields(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """What that detail says, for a program: see docs/errors, "Fields". Unproven, and empty whenever the
         detail is. Nodes of release 1.1.0 and earlier send none.
         """
@@ -204,57 +220,65 @@ class Receipt(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        transaction_id: builtins.bytes = ...,
-        height: builtins.int = ...,
-        index: builtins.int = ...,
-        outcome: builtins.str = ...,
-        failed_operation: builtins.int | None = ...,
-        events: collections.abc.Iterable[global___ReceiptEvent] | None = ...,
-        block_time_us: builtins.int = ...,
-        code: builtins.str = ...,
-        detail: builtins.str = ...,
-        fields: collections.abc.Mapping[builtins.str, builtins.str] | None = ...,
+        transaction_id: _builtins.bytes = ...,
+        height: _builtins.int = ...,
+        index: _builtins.int = ...,
+        outcome: _builtins.str = ...,
+        failed_operation: _builtins.int | None = ...,
+        events: _abc.Iterable[Global___ReceiptEvent] | None = ...,
+        block_time_us: _builtins.int = ...,
+        code: _builtins.str = ...,
+        detail: _builtins.str = ...,
+        fields: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "failed_operation", b"failed_operation"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "block_time_us", b"block_time_us", "code", b"code", "detail", b"detail", "events", b"events", "failed_operation", b"failed_operation", "fields", b"fields", "height", b"height", "index", b"index", "outcome", b"outcome", "transaction_id", b"transaction_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_failed_operation", b"_failed_operation"]) -> typing.Literal["failed_operation"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_failed_operation", b"_failed_operation", "failed_operation", b"failed_operation"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failed_operation", b"_failed_operation", "block_time_us", b"block_time_us", "code", b"code", "detail", b"detail", "events", b"events", "failed_operation", b"failed_operation", "fields", b"fields", "height", b"height", "index", b"index", "outcome", b"outcome", "transaction_id", b"transaction_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__failed_operation: _TypeAlias = _typing.Literal["failed_operation"]  # noqa: Y015
+    _WhichOneofArgType__failed_operation: _TypeAlias = _typing.Literal["_failed_operation", b"_failed_operation"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__failed_operation) -> _WhichOneofReturnType__failed_operation | None: ...
 
-global___Receipt = Receipt
+Global___Receipt: _TypeAlias = Receipt  # noqa: Y015
 
-@typing.final
-class ReceiptEvent(google.protobuf.message.Message):
+@_typing.final
+class ReceiptEvent(_message.Message):
     """One thing that a transaction did."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    KIND_FIELD_NUMBER: builtins.int
-    SUBJECT_FIELD_NUMBER: builtins.int
-    VERSION_FIELD_NUMBER: builtins.int
-    EFFECT_FIELD_NUMBER: builtins.int
-    CODE_FIELD_NUMBER: builtins.int
-    DETAIL_FIELD_NUMBER: builtins.int
-    kind: builtins.str
+    KIND_FIELD_NUMBER: _builtins.int
+    SUBJECT_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    EFFECT_FIELD_NUMBER: _builtins.int
+    CODE_FIELD_NUMBER: _builtins.int
+    DETAIL_FIELD_NUMBER: _builtins.int
+    kind: _builtins.str
     """Such as TWIN_CREATED, RELATED or RULE_FIRED; docs/formats, "Receipt", lists them."""
-    subject: builtins.str
+    subject: _builtins.str
     """The twin or the identity it happened to."""
-    version: builtins.int
+    version: _builtins.int
     """The twin's version after it; 0 for an identity."""
-    effect: builtins.bytes
+    effect: _builtins.bytes
     """The id of the effect, 32 bytes, if a rule or an approval generated the operation; else empty."""
-    code: builtins.str
+    code: _builtins.str
     """For RULE_FAILED and APPROVAL_DEFERRED, the code of the error; unproven."""
-    detail: builtins.str
+    detail: _builtins.str
     """The particulars of that error; unproven. Sent only to those who may read everything."""
     def __init__(
         self,
         *,
-        kind: builtins.str = ...,
-        subject: builtins.str = ...,
-        version: builtins.int = ...,
-        effect: builtins.bytes = ...,
-        code: builtins.str = ...,
-        detail: builtins.str = ...,
+        kind: _builtins.str = ...,
+        subject: _builtins.str = ...,
+        version: _builtins.int = ...,
+        effect: _builtins.bytes = ...,
+        code: _builtins.str = ...,
+        detail: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["code", b"code", "detail", b"detail", "effect", b"effect", "kind", b"kind", "subject", b"subject", "version", b"version"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["code", b"code", "detail", b"detail", "effect", b"effect", "kind", b"kind", "subject", b"subject", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReceiptEvent = ReceiptEvent
+Global___ReceiptEvent: _TypeAlias = ReceiptEvent  # noqa: Y015

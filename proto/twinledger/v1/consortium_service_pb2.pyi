@@ -3,512 +3,585 @@
 isort:skip_file
 Reading who is in the consortium, and the models and rules that its members share."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.governance_pb2
-import twinledger.v1.ledger_service_pb2
-import twinledger.v1.model_pb2
-import twinledger.v1.operation_pb2
-import twinledger.v1.twin_service_pb2
-import twinledger.v1.value_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import governance_pb2 as _governance_pb2
+from twinledger.v1 import ledger_service_pb2 as _ledger_service_pb2
+from twinledger.v1 import model_pb2 as _model_pb2
+from twinledger.v1 import operation_pb2 as _operation_pb2
+from twinledger.v1 import twin_service_pb2 as _twin_service_pb2
+from twinledger.v1 import value_pb2 as _value_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class NodeRecord(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class NodeRecord(_message.Message):
     """A node's record."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NODE_ID_FIELD_NUMBER: builtins.int
-    PEER_ADDRESS_FIELD_NUMBER: builtins.int
-    CLIENT_ADDRESS_FIELD_NUMBER: builtins.int
-    VOTER_FIELD_NUMBER: builtins.int
-    WITNESS_KEY_FIELD_NUMBER: builtins.int
-    LOG_KEY_FIELD_NUMBER: builtins.int
-    CERTIFICATES_FIELD_NUMBER: builtins.int
-    DISQUALIFIED_FIELD_NUMBER: builtins.int
-    node_id: builtins.str
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    PEER_ADDRESS_FIELD_NUMBER: _builtins.int
+    CLIENT_ADDRESS_FIELD_NUMBER: _builtins.int
+    VOTER_FIELD_NUMBER: _builtins.int
+    WITNESS_KEY_FIELD_NUMBER: _builtins.int
+    LOG_KEY_FIELD_NUMBER: _builtins.int
+    CERTIFICATES_FIELD_NUMBER: _builtins.int
+    DISQUALIFIED_FIELD_NUMBER: _builtins.int
+    node_id: _builtins.str
     """The node's id, never used twice."""
-    peer_address: builtins.str
+    peer_address: _builtins.str
     """Where other nodes reach it, host:port."""
-    client_address: builtins.str
+    client_address: _builtins.str
     """Where clients reach it, host:port."""
-    voter: builtins.bool
+    voter: _builtins.bool
     """True when it is a voter in consensus."""
-    witness_key: builtins.bytes
+    witness_key: _builtins.bytes
     """The Ed25519 key it cosigns heads with, 32 bytes."""
-    log_key: builtins.bytes
+    log_key: _builtins.bytes
     """The Ed25519 key with which it signs, as the log, the heads that it serves; 32 bytes."""
-    disqualified: builtins.bool
+    disqualified: _builtins.bool
     """True when its witness key was convicted of signing two histories. Its cosignatures do not
     count.
     """
-    @property
-    def certificates(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.governance_pb2.NodeCertificate]:
+    @_builtins.property
+    def certificates(self) -> _containers.RepeatedCompositeFieldContainer[_governance_pb2.NodeCertificate]:
         """The transport certificates that it may present, one or two, the newest last."""
 
     def __init__(
         self,
         *,
-        node_id: builtins.str = ...,
-        peer_address: builtins.str = ...,
-        client_address: builtins.str = ...,
-        voter: builtins.bool = ...,
-        witness_key: builtins.bytes = ...,
-        log_key: builtins.bytes = ...,
-        certificates: collections.abc.Iterable[twinledger.v1.governance_pb2.NodeCertificate] | None = ...,
-        disqualified: builtins.bool = ...,
+        node_id: _builtins.str = ...,
+        peer_address: _builtins.str = ...,
+        client_address: _builtins.str = ...,
+        voter: _builtins.bool = ...,
+        witness_key: _builtins.bytes = ...,
+        log_key: _builtins.bytes = ...,
+        certificates: _abc.Iterable[_governance_pb2.NodeCertificate] | None = ...,
+        disqualified: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["certificates", b"certificates", "client_address", b"client_address", "disqualified", b"disqualified", "log_key", b"log_key", "node_id", b"node_id", "peer_address", b"peer_address", "voter", b"voter", "witness_key", b"witness_key"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "client_address", b"client_address", "disqualified", b"disqualified", "log_key", b"log_key", "node_id", b"node_id", "peer_address", b"peer_address", "voter", b"voter", "witness_key", b"witness_key"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___NodeRecord = NodeRecord
+Global___NodeRecord: _TypeAlias = NodeRecord  # noqa: Y015
 
-@typing.final
-class Member(google.protobuf.message.Message):
+@_typing.final
+class Member(_message.Message):
     """A member."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    NODES_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    NODES_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """The member's name."""
-    @property
-    def nodes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___NodeRecord]:
+    @_builtins.property
+    def nodes(self) -> _containers.RepeatedCompositeFieldContainer[Global___NodeRecord]:
         """Its nodes."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        nodes: collections.abc.Iterable[global___NodeRecord] | None = ...,
+        name: _builtins.str = ...,
+        nodes: _abc.Iterable[Global___NodeRecord] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["name", b"name", "nodes", b"nodes"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "nodes", b"nodes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Member = Member
+Global___Member: _TypeAlias = Member  # noqa: Y015
 
-@typing.final
-class IdentityRecord(google.protobuf.message.Message):
+@_typing.final
+class IdentityRecord(_message.Message):
     """An identity."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IDENTITY_FIELD_NUMBER: builtins.int
-    PUBLIC_KEY_FIELD_NUMBER: builtins.int
-    ROLE_FIELD_NUMBER: builtins.int
-    REVOKED_FIELD_NUMBER: builtins.int
-    VALID_FROM_US_FIELD_NUMBER: builtins.int
-    VALID_UNTIL_US_FIELD_NUMBER: builtins.int
-    identity: builtins.str
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    PUBLIC_KEY_FIELD_NUMBER: _builtins.int
+    ROLE_FIELD_NUMBER: _builtins.int
+    REVOKED_FIELD_NUMBER: _builtins.int
+    VALID_FROM_US_FIELD_NUMBER: _builtins.int
+    VALID_UNTIL_US_FIELD_NUMBER: _builtins.int
+    identity: _builtins.str
     """The full name, member/name."""
-    public_key: builtins.bytes
+    public_key: _builtins.bytes
     """Its Ed25519 public key, 32 bytes."""
-    role: twinledger.v1.operation_pb2.Role.ValueType
+    role: _operation_pb2.Role.ValueType
     """Its role."""
-    revoked: builtins.bool
+    revoked: _builtins.bool
     """True when it was revoked."""
-    valid_from_us: builtins.int
+    valid_from_us: _builtins.int
     """From this block time on it may sign; microseconds since 1970. 0: always."""
-    valid_until_us: builtins.int
+    valid_until_us: _builtins.int
     """At this block time and later it may not sign any more. 0: no end."""
     def __init__(
         self,
         *,
-        identity: builtins.str = ...,
-        public_key: builtins.bytes = ...,
-        role: twinledger.v1.operation_pb2.Role.ValueType = ...,
-        revoked: builtins.bool = ...,
-        valid_from_us: builtins.int = ...,
-        valid_until_us: builtins.int = ...,
+        identity: _builtins.str = ...,
+        public_key: _builtins.bytes = ...,
+        role: _operation_pb2.Role.ValueType = ...,
+        revoked: _builtins.bool = ...,
+        valid_from_us: _builtins.int = ...,
+        valid_until_us: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["identity", b"identity", "public_key", b"public_key", "revoked", b"revoked", "role", b"role", "valid_from_us", b"valid_from_us", "valid_until_us", b"valid_until_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["identity", b"identity", "public_key", b"public_key", "revoked", b"revoked", "role", b"role", "valid_from_us", b"valid_from_us", "valid_until_us", b"valid_until_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___IdentityRecord = IdentityRecord
+Global___IdentityRecord: _TypeAlias = IdentityRecord  # noqa: Y015
 
-@typing.final
-class GetConsortiumRequest(google.protobuf.message.Message):
+@_typing.final
+class GetConsortiumRequest(_message.Message):
     """Asks for the consortium."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
     def __init__(
         self,
     ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetConsortiumRequest = GetConsortiumRequest
+Global___GetConsortiumRequest: _TypeAlias = GetConsortiumRequest  # noqa: Y015
 
-@typing.final
-class GetConsortiumResponse(google.protobuf.message.Message):
+@_typing.final
+class GetConsortiumResponse(_message.Message):
     """The consortium."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHAIN_ID_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    MEMBERS_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    RECORD_FIELD_NUMBER: builtins.int
-    PROTOCOL_FIELD_NUMBER: builtins.int
-    BLOCK_TIME_US_FIELD_NUMBER: builtins.int
-    LACKS_PRIVATE_MODELS_FIELD_NUMBER: builtins.int
-    chain_id: builtins.bytes
+    CHAIN_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    MEMBERS_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    RECORD_FIELD_NUMBER: _builtins.int
+    PROTOCOL_FIELD_NUMBER: _builtins.int
+    BLOCK_TIME_US_FIELD_NUMBER: _builtins.int
+    LACKS_PRIVATE_MODELS_FIELD_NUMBER: _builtins.int
+    chain_id: _builtins.bytes
     """The chain's id, 32 bytes."""
-    name: builtins.str
+    name: _builtins.str
     """The consortium's name from the genesis file."""
-    height: builtins.int
+    height: _builtins.int
     """The height it was read at."""
-    record: builtins.bytes
+    record: _builtins.bytes
     """The canonical value at the state's key consortium: all of the above and more."""
-    protocol: builtins.bytes
+    protocol: _builtins.bytes
     """The canonical value at the state's key protocol. Empty: the protocol never changed."""
-    block_time_us: builtins.int
+    block_time_us: _builtins.int
     """The time of the block at that height, microseconds since 1970. Transactions expire by it."""
-    lacks_private_models: builtins.bool
+    lacks_private_models: _builtins.bool
     """Whether no member has a private model. Then creating, migrating or transferring a twin makes none
     of its series private.
     """
-    @property
-    def members(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Member]:
+    @_builtins.property
+    def members(self) -> _containers.RepeatedCompositeFieldContainer[Global___Member]:
         """The members, by name."""
 
     def __init__(
         self,
         *,
-        chain_id: builtins.bytes = ...,
-        name: builtins.str = ...,
-        members: collections.abc.Iterable[global___Member] | None = ...,
-        height: builtins.int = ...,
-        record: builtins.bytes = ...,
-        protocol: builtins.bytes = ...,
-        block_time_us: builtins.int = ...,
-        lacks_private_models: builtins.bool = ...,
+        chain_id: _builtins.bytes = ...,
+        name: _builtins.str = ...,
+        members: _abc.Iterable[Global___Member] | None = ...,
+        height: _builtins.int = ...,
+        record: _builtins.bytes = ...,
+        protocol: _builtins.bytes = ...,
+        block_time_us: _builtins.int = ...,
+        lacks_private_models: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["block_time_us", b"block_time_us", "chain_id", b"chain_id", "height", b"height", "lacks_private_models", b"lacks_private_models", "members", b"members", "name", b"name", "protocol", b"protocol", "record", b"record"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_us", b"block_time_us", "chain_id", b"chain_id", "height", b"height", "lacks_private_models", b"lacks_private_models", "members", b"members", "name", b"name", "protocol", b"protocol", "record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetConsortiumResponse = GetConsortiumResponse
+Global___GetConsortiumResponse: _TypeAlias = GetConsortiumResponse  # noqa: Y015
 
-@typing.final
-class ListProposalsRequest(google.protobuf.message.Message):
+@_typing.final
+class ListProposalsRequest(_message.Message):
     """Asks for a page of proposals."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PAGE_SIZE_FIELD_NUMBER: builtins.int
-    BEFORE_NUMBER_FIELD_NUMBER: builtins.int
-    page_size: builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    BEFORE_NUMBER_FIELD_NUMBER: _builtins.int
+    page_size: _builtins.int
     """At most this many, 1 to 1,000. 0 means 100."""
-    before_number: builtins.int
+    before_number: _builtins.int
     """Continue below this number. 0: from the newest."""
     def __init__(
         self,
         *,
-        page_size: builtins.int = ...,
-        before_number: builtins.int = ...,
+        page_size: _builtins.int = ...,
+        before_number: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["before_number", b"before_number", "page_size", b"page_size"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["before_number", b"before_number", "page_size", b"page_size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListProposalsRequest = ListProposalsRequest
+Global___ListProposalsRequest: _TypeAlias = ListProposalsRequest  # noqa: Y015
 
-@typing.final
-class ListProposalsResponse(google.protobuf.message.Message):
+@_typing.final
+class ListProposalsResponse(_message.Message):
     """A page of proposals."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PROPOSALS_FIELD_NUMBER: builtins.int
-    NEXT_BEFORE_NUMBER_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    BLOCK_TIME_US_FIELD_NUMBER: builtins.int
-    next_before_number: builtins.int
+    PROPOSALS_FIELD_NUMBER: _builtins.int
+    NEXT_BEFORE_NUMBER_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    BLOCK_TIME_US_FIELD_NUMBER: _builtins.int
+    next_before_number: _builtins.int
     """The before_number for the next page; 0 when there are no more."""
-    height: builtins.int
+    height: _builtins.int
     """The height it was read at."""
-    block_time_us: builtins.int
+    block_time_us: _builtins.int
     """The block time at that height. Proposals that have expired by then can no longer be voted on."""
-    @property
-    def proposals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ProposalRecord]:
+    @_builtins.property
+    def proposals(self) -> _containers.RepeatedCompositeFieldContainer[Global___ProposalRecord]:
         """The proposals, numbers descending."""
 
     def __init__(
         self,
         *,
-        proposals: collections.abc.Iterable[global___ProposalRecord] | None = ...,
-        next_before_number: builtins.int = ...,
-        height: builtins.int = ...,
-        block_time_us: builtins.int = ...,
+        proposals: _abc.Iterable[Global___ProposalRecord] | None = ...,
+        next_before_number: _builtins.int = ...,
+        height: _builtins.int = ...,
+        block_time_us: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["block_time_us", b"block_time_us", "height", b"height", "next_before_number", b"next_before_number", "proposals", b"proposals"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_us", b"block_time_us", "height", b"height", "next_before_number", b"next_before_number", "proposals", b"proposals"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListProposalsResponse = ListProposalsResponse
+Global___ListProposalsResponse: _TypeAlias = ListProposalsResponse  # noqa: Y015
 
-@typing.final
-class ProposalRecord(google.protobuf.message.Message):
+@_typing.final
+class ProposalRecord(_message.Message):
     """A proposal."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NUMBER_FIELD_NUMBER: builtins.int
-    RECORD_FIELD_NUMBER: builtins.int
-    number: builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    RECORD_FIELD_NUMBER: _builtins.int
+    number: _builtins.int
     """Its number."""
-    record: builtins.bytes
+    record: _builtins.bytes
     """The canonical value of the proposal in the state."""
     def __init__(
         self,
         *,
-        number: builtins.int = ...,
-        record: builtins.bytes = ...,
+        number: _builtins.int = ...,
+        record: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["number", b"number", "record", b"record"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ProposalRecord = ProposalRecord
+Global___ProposalRecord: _TypeAlias = ProposalRecord  # noqa: Y015
 
-@typing.final
-class ListIdentitiesRequest(google.protobuf.message.Message):
+@_typing.final
+class ListIdentitiesRequest(_message.Message):
     """Asks for a page of identities."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBER_FIELD_NUMBER: builtins.int
-    PAGE_SIZE_FIELD_NUMBER: builtins.int
-    AFTER_IDENTITY_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    MEMBER_FIELD_NUMBER: _builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    AFTER_IDENTITY_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """Only this member's. Empty: all."""
-    page_size: builtins.int
+    page_size: _builtins.int
     """At most this many, 1 to 1,000. 0 means 100."""
-    after_identity: builtins.str
+    after_identity: _builtins.str
     """Continue after this identity. Empty: from the first."""
     def __init__(
         self,
         *,
-        member: builtins.str = ...,
-        page_size: builtins.int = ...,
-        after_identity: builtins.str = ...,
+        member: _builtins.str = ...,
+        page_size: _builtins.int = ...,
+        after_identity: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_identity", b"after_identity", "member", b"member", "page_size", b"page_size"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_identity", b"after_identity", "member", b"member", "page_size", b"page_size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListIdentitiesRequest = ListIdentitiesRequest
+Global___ListIdentitiesRequest: _TypeAlias = ListIdentitiesRequest  # noqa: Y015
 
-@typing.final
-class ListIdentitiesResponse(google.protobuf.message.Message):
+@_typing.final
+class ListIdentitiesResponse(_message.Message):
     """A page of identities."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IDENTITIES_FIELD_NUMBER: builtins.int
-    NEXT_AFTER_IDENTITY_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    next_after_identity: builtins.str
+    IDENTITIES_FIELD_NUMBER: _builtins.int
+    NEXT_AFTER_IDENTITY_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    next_after_identity: _builtins.str
     """The after_identity for the next page; empty when there are no more."""
-    height: builtins.int
+    height: _builtins.int
     """The height it was read at."""
-    @property
-    def identities(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___IdentityRecord]:
+    @_builtins.property
+    def identities(self) -> _containers.RepeatedCompositeFieldContainer[Global___IdentityRecord]:
         """The identities."""
 
     def __init__(
         self,
         *,
-        identities: collections.abc.Iterable[global___IdentityRecord] | None = ...,
-        next_after_identity: builtins.str = ...,
-        height: builtins.int = ...,
+        identities: _abc.Iterable[Global___IdentityRecord] | None = ...,
+        next_after_identity: _builtins.str = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "identities", b"identities", "next_after_identity", b"next_after_identity"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "identities", b"identities", "next_after_identity", b"next_after_identity"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListIdentitiesResponse = ListIdentitiesResponse
+Global___ListIdentitiesResponse: _TypeAlias = ListIdentitiesResponse  # noqa: Y015
 
-@typing.final
-class ModelRecord(google.protobuf.message.Message):
+@_typing.final
+class ModelRecord(_message.Message):
     """A registered model."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MODEL_FIELD_NUMBER: builtins.int
-    ORIGIN_FIELD_NUMBER: builtins.int
-    @property
-    def model(self) -> twinledger.v1.model_pb2.Model:
+    MODEL_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def model(self) -> _model_pb2.Model:
         """The model."""
 
-    @property
-    def origin(self) -> twinledger.v1.twin_service_pb2.Origin:
+    @_builtins.property
+    def origin(self) -> _twin_service_pb2.Origin:
         """The transaction that registered it."""
 
     def __init__(
         self,
         *,
-        model: twinledger.v1.model_pb2.Model | None = ...,
-        origin: twinledger.v1.twin_service_pb2.Origin | None = ...,
+        model: _model_pb2.Model | None = ...,
+        origin: _twin_service_pb2.Origin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["model", b"model", "origin", b"origin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["model", b"model", "origin", b"origin"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["model", b"model", "origin", b"origin"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["model", b"model", "origin", b"origin"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ModelRecord = ModelRecord
+Global___ModelRecord: _TypeAlias = ModelRecord  # noqa: Y015
 
-@typing.final
-class GetModelRequest(google.protobuf.message.Message):
+@_typing.final
+class GetModelRequest(_message.Message):
     """Asks for a model."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MODEL_ID_FIELD_NUMBER: builtins.int
-    model_id: builtins.str
+    MODEL_ID_FIELD_NUMBER: _builtins.int
+    model_id: _builtins.str
     """Its id, with the version."""
     def __init__(
         self,
         *,
-        model_id: builtins.str = ...,
+        model_id: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["model_id", b"model_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["model_id", b"model_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetModelRequest = GetModelRequest
+Global___GetModelRequest: _TypeAlias = GetModelRequest  # noqa: Y015
 
-@typing.final
-class GetModelResponse(google.protobuf.message.Message):
+@_typing.final
+class GetModelResponse(_message.Message):
     """A model."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RECORD_FIELD_NUMBER: builtins.int
-    @property
-    def record(self) -> global___ModelRecord:
+    RECORD_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def record(self) -> Global___ModelRecord:
         """The model. Absent: none is registered under that id."""
 
     def __init__(
         self,
         *,
-        record: global___ModelRecord | None = ...,
+        record: Global___ModelRecord | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["record", b"record"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["record", b"record"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetModelResponse = GetModelResponse
+Global___GetModelResponse: _TypeAlias = GetModelResponse  # noqa: Y015
 
-@typing.final
-class ListModelsRequest(google.protobuf.message.Message):
+@_typing.final
+class ListModelsRequest(_message.Message):
     """Asks for a page of models."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PREFIX_FIELD_NUMBER: builtins.int
-    PAGE_SIZE_FIELD_NUMBER: builtins.int
-    AFTER_ID_FIELD_NUMBER: builtins.int
-    prefix: builtins.str
+    PREFIX_FIELD_NUMBER: _builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    AFTER_ID_FIELD_NUMBER: _builtins.int
+    prefix: _builtins.str
     """Only ids with this prefix. Empty: all."""
-    page_size: builtins.int
+    page_size: _builtins.int
     """At most this many, 1 to 1,000. 0 means 100."""
-    after_id: builtins.str
+    after_id: _builtins.str
     """Continue after this id. Empty: from the first."""
     def __init__(
         self,
         *,
-        prefix: builtins.str = ...,
-        page_size: builtins.int = ...,
-        after_id: builtins.str = ...,
+        prefix: _builtins.str = ...,
+        page_size: _builtins.int = ...,
+        after_id: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_id", b"after_id", "page_size", b"page_size", "prefix", b"prefix"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_id", b"after_id", "page_size", b"page_size", "prefix", b"prefix"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListModelsRequest = ListModelsRequest
+Global___ListModelsRequest: _TypeAlias = ListModelsRequest  # noqa: Y015
 
-@typing.final
-class ListModelsResponse(google.protobuf.message.Message):
+@_typing.final
+class ListModelsResponse(_message.Message):
     """A page of models."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RECORDS_FIELD_NUMBER: builtins.int
-    NEXT_AFTER_ID_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    next_after_id: builtins.str
+    RECORDS_FIELD_NUMBER: _builtins.int
+    NEXT_AFTER_ID_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    next_after_id: _builtins.str
     """The after_id for the next page; empty when there are no more."""
-    height: builtins.int
+    height: _builtins.int
     """The height they were read at."""
-    @property
-    def records(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ModelRecord]:
+    @_builtins.property
+    def records(self) -> _containers.RepeatedCompositeFieldContainer[Global___ModelRecord]:
         """The models. Fewer than asked for once they have more than 1 MiB together."""
 
     def __init__(
         self,
         *,
-        records: collections.abc.Iterable[global___ModelRecord] | None = ...,
-        next_after_id: builtins.str = ...,
-        height: builtins.int = ...,
+        records: _abc.Iterable[Global___ModelRecord] | None = ...,
+        next_after_id: _builtins.str = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "next_after_id", b"next_after_id", "records", b"records"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "next_after_id", b"next_after_id", "records", b"records"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListModelsResponse = ListModelsResponse
+Global___ListModelsResponse: _TypeAlias = ListModelsResponse  # noqa: Y015
 
-@typing.final
-class ListRulesRequest(google.protobuf.message.Message):
+@_typing.final
+class ListRulesRequest(_message.Message):
     """Asks for one rule, or for a page of rules."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    VERSION_FIELD_NUMBER: builtins.int
-    PAGE_SIZE_FIELD_NUMBER: builtins.int
-    AFTER_NAME_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    AFTER_NAME_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Only the rule with this full name, member/name. Empty: all."""
-    version: builtins.int
+    version: _builtins.int
     """A version to include, besides the newest and the accepted ones. 0: none."""
-    page_size: builtins.int
+    page_size: _builtins.int
     """At most this many rules, 1 to 1,000. 0 means 100."""
-    after_name: builtins.str
+    after_name: _builtins.str
     """Continue after this name. Empty: from the first."""
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        version: builtins.int = ...,
-        page_size: builtins.int = ...,
-        after_name: builtins.str = ...,
+        name: _builtins.str = ...,
+        version: _builtins.int = ...,
+        page_size: _builtins.int = ...,
+        after_name: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_name", b"after_name", "name", b"name", "page_size", b"page_size", "version", b"version"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_name", b"after_name", "name", b"name", "page_size", b"page_size", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListRulesRequest = ListRulesRequest
+Global___ListRulesRequest: _TypeAlias = ListRulesRequest  # noqa: Y015
 
-@typing.final
-class RuleStateRecord(google.protobuf.message.Message):
+@_typing.final
+class RuleStateRecord(_message.Message):
     """A record of the state that describes a rule; docs/formats, "State", has their forms."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    KEY_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    key: builtins.bytes
+    KEY_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    key: _builtins.bytes
     """Its key."""
-    value: builtins.bytes
+    value: _builtins.bytes
     """Its canonical value."""
     def __init__(
         self,
         *,
-        key: builtins.bytes = ...,
-        value: builtins.bytes = ...,
+        key: _builtins.bytes = ...,
+        value: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["key", b"key", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RuleStateRecord = RuleStateRecord
+Global___RuleStateRecord: _TypeAlias = RuleStateRecord  # noqa: Y015
 
-@typing.final
-class ListRulesResponse(google.protobuf.message.Message):
+@_typing.final
+class ListRulesResponse(_message.Message):
     """A page of rules."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RECORDS_FIELD_NUMBER: builtins.int
-    MORE_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    more: builtins.bool
+    RECORDS_FIELD_NUMBER: _builtins.int
+    MORE_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    more: _builtins.bool
     """Whether more rules follow the last one."""
-    height: builtins.int
+    height: _builtins.int
     """The height they were read at."""
-    @property
-    def records(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___RuleStateRecord]:
+    @_builtins.property
+    def records(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleStateRecord]:
         """The consortium's record, and for each rule its own record, the members' acceptances, and its
         newest and accepted versions. Fewer rules than asked for once they have more than 1 MiB.
         """
@@ -516,321 +589,354 @@ class ListRulesResponse(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        records: collections.abc.Iterable[global___RuleStateRecord] | None = ...,
-        more: builtins.bool = ...,
-        height: builtins.int = ...,
+        records: _abc.Iterable[Global___RuleStateRecord] | None = ...,
+        more: _builtins.bool = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "more", b"more", "records", b"records"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "more", b"more", "records", b"records"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListRulesResponse = ListRulesResponse
+Global___ListRulesResponse: _TypeAlias = ListRulesResponse  # noqa: Y015
 
-@typing.final
-class ListApprovalsRequest(google.protobuf.message.Message):
+@_typing.final
+class ListApprovalsRequest(_message.Message):
     """Asks for a page of approvals."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    OPEN_ONLY_FIELD_NUMBER: builtins.int
-    PAGE_SIZE_FIELD_NUMBER: builtins.int
-    BEFORE_NUMBER_FIELD_NUMBER: builtins.int
-    open_only: builtins.bool
+    OPEN_ONLY_FIELD_NUMBER: _builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    BEFORE_NUMBER_FIELD_NUMBER: _builtins.int
+    open_only: _builtins.bool
     """Only those that can still be approved."""
-    page_size: builtins.int
+    page_size: _builtins.int
     """At most this many are looked at, 1 to 1,000. 0 means 100."""
-    before_number: builtins.int
+    before_number: _builtins.int
     """Continue below this number. 0: from the newest."""
     def __init__(
         self,
         *,
-        open_only: builtins.bool = ...,
-        page_size: builtins.int = ...,
-        before_number: builtins.int = ...,
+        open_only: _builtins.bool = ...,
+        page_size: _builtins.int = ...,
+        before_number: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["before_number", b"before_number", "open_only", b"open_only", "page_size", b"page_size"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["before_number", b"before_number", "open_only", b"open_only", "page_size", b"page_size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListApprovalsRequest = ListApprovalsRequest
+Global___ListApprovalsRequest: _TypeAlias = ListApprovalsRequest  # noqa: Y015
 
-@typing.final
-class ListedApproval(google.protobuf.message.Message):
+@_typing.final
+class ListedApproval(_message.Message):
     """An approval."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NUMBER_FIELD_NUMBER: builtins.int
-    RECORD_FIELD_NUMBER: builtins.int
-    WAITS_FOR_CALLER_FIELD_NUMBER: builtins.int
-    number: builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    RECORD_FIELD_NUMBER: _builtins.int
+    WAITS_FOR_CALLER_FIELD_NUMBER: _builtins.int
+    number: _builtins.int
     """Its number."""
-    record: builtins.bytes
+    record: _builtins.bytes
     """Its canonical record: docs/formats, "Approvals"."""
-    waits_for_caller: builtins.bool
+    waits_for_caller: _builtins.bool
     """Whether it is open, and the caller's answer could bring it closer to its execution."""
     def __init__(
         self,
         *,
-        number: builtins.int = ...,
-        record: builtins.bytes = ...,
-        waits_for_caller: builtins.bool = ...,
+        number: _builtins.int = ...,
+        record: _builtins.bytes = ...,
+        waits_for_caller: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["number", b"number", "record", b"record", "waits_for_caller", b"waits_for_caller"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "record", b"record", "waits_for_caller", b"waits_for_caller"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListedApproval = ListedApproval
+Global___ListedApproval: _TypeAlias = ListedApproval  # noqa: Y015
 
-@typing.final
-class ListApprovalsResponse(google.protobuf.message.Message):
+@_typing.final
+class ListApprovalsResponse(_message.Message):
     """A page of approvals. It may be empty although more follow."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    APPROVALS_FIELD_NUMBER: builtins.int
-    NEXT_BEFORE_NUMBER_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    next_before_number: builtins.int
+    APPROVALS_FIELD_NUMBER: _builtins.int
+    NEXT_BEFORE_NUMBER_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    next_before_number: _builtins.int
     """The next request's before_number; 0 after the last page."""
-    height: builtins.int
+    height: _builtins.int
     """The height they were read at."""
-    @property
-    def approvals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ListedApproval]:
+    @_builtins.property
+    def approvals(self) -> _containers.RepeatedCompositeFieldContainer[Global___ListedApproval]:
         """Those that the caller may read, the newest first. Fewer once they have more than 1 MiB."""
 
     def __init__(
         self,
         *,
-        approvals: collections.abc.Iterable[global___ListedApproval] | None = ...,
-        next_before_number: builtins.int = ...,
-        height: builtins.int = ...,
+        approvals: _abc.Iterable[Global___ListedApproval] | None = ...,
+        next_before_number: _builtins.int = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["approvals", b"approvals", "height", b"height", "next_before_number", b"next_before_number"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approvals", b"approvals", "height", b"height", "next_before_number", b"next_before_number"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListApprovalsResponse = ListApprovalsResponse
+Global___ListApprovalsResponse: _TypeAlias = ListApprovalsResponse  # noqa: Y015
 
-@typing.final
-class PreviewApprovalRequest(google.protobuf.message.Message):
+@_typing.final
+class PreviewApprovalRequest(_message.Message):
     """Names an approval, or describes one that the caller is about to ask for."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NUMBER_FIELD_NUMBER: builtins.int
-    OPERATIONS_FIELD_NUMBER: builtins.int
-    PARTIES_FIELD_NUMBER: builtins.int
-    RECORD_ONLY_FIELD_NUMBER: builtins.int
-    WITH_CONDITIONS_FIELD_NUMBER: builtins.int
-    number: builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    OPERATIONS_FIELD_NUMBER: _builtins.int
+    PARTIES_FIELD_NUMBER: _builtins.int
+    RECORD_ONLY_FIELD_NUMBER: _builtins.int
+    WITH_CONDITIONS_FIELD_NUMBER: _builtins.int
+    number: _builtins.int
     """The approval's number; 0 for a new one."""
-    record_only: builtins.bool
+    record_only: _builtins.bool
     """Only the record is wanted."""
-    with_conditions: builtins.bool
+    with_conditions: _builtins.bool
     """The conditions of the twins that it hands over or sells are wanted too."""
-    @property
-    def operations(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def operations(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The serialized operations of a new one, after any RecountSamples that go before it."""
 
-    @property
-    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def parties(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The parties of a new one, all required. Empty: those whose signatures the operations need."""
 
     def __init__(
         self,
         *,
-        number: builtins.int = ...,
-        operations: collections.abc.Iterable[builtins.bytes] | None = ...,
-        parties: collections.abc.Iterable[builtins.str] | None = ...,
-        record_only: builtins.bool = ...,
-        with_conditions: builtins.bool = ...,
+        number: _builtins.int = ...,
+        operations: _abc.Iterable[_builtins.bytes] | None = ...,
+        parties: _abc.Iterable[_builtins.str] | None = ...,
+        record_only: _builtins.bool = ...,
+        with_conditions: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["number", b"number", "operations", b"operations", "parties", b"parties", "record_only", b"record_only", "with_conditions", b"with_conditions"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "operations", b"operations", "parties", b"parties", "record_only", b"record_only", "with_conditions", b"with_conditions"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___PreviewApprovalRequest = PreviewApprovalRequest
+Global___PreviewApprovalRequest: _TypeAlias = PreviewApprovalRequest  # noqa: Y015
 
-@typing.final
-class BindingChange(google.protobuf.message.Message):
+@_typing.final
+class BindingChange(_message.Message):
     """A version of a rule that would begin or cease to bind a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    RULE_FIELD_NUMBER: builtins.int
-    ENDS_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    ENDS_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    rule: builtins.str
+    rule: _builtins.str
     """The rule's version, such as maker/service@2."""
-    ends: builtins.bool
+    ends: _builtins.bool
     """True if it would end, false if it would begin."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        rule: builtins.str = ...,
-        ends: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        rule: _builtins.str = ...,
+        ends: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["ends", b"ends", "rule", b"rule", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ends", b"ends", "rule", b"rule", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___BindingChange = BindingChange
+Global___BindingChange: _TypeAlias = BindingChange  # noqa: Y015
 
-@typing.final
-class PreviewApprovalResponse(google.protobuf.message.Message):
+@_typing.final
+class PreviewApprovalResponse(_message.Message):
     """An approval, and what executing it would do now. Only the record can be proven."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    APPROVAL_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    OUTDATED_FIELD_NUMBER: builtins.int
-    SIMULATION_FIELD_NUMBER: builtins.int
-    BINDING_CHANGES_FIELD_NUMBER: builtins.int
-    PARTIES_FIELD_NUMBER: builtins.int
-    REQUIRED_FIELD_NUMBER: builtins.int
-    UNREADABLE_FOR_FIELD_NUMBER: builtins.int
-    SIMULATED_ALONE_FIELD_NUMBER: builtins.int
-    CONDITIONS_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    APPROVAL_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    OUTDATED_FIELD_NUMBER: _builtins.int
+    SIMULATION_FIELD_NUMBER: _builtins.int
+    BINDING_CHANGES_FIELD_NUMBER: _builtins.int
+    PARTIES_FIELD_NUMBER: _builtins.int
+    REQUIRED_FIELD_NUMBER: _builtins.int
+    UNREADABLE_FOR_FIELD_NUMBER: _builtins.int
+    SIMULATED_ALONE_FIELD_NUMBER: _builtins.int
+    CONDITIONS_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The height it was read at."""
-    outdated: builtins.str
+    outdated: _builtins.str
     """Why it cannot be executed any more although it is open; else empty."""
-    required: builtins.int
+    required: _builtins.int
     """For a new one: how many of them must approve."""
-    simulated_alone: builtins.bool
+    simulated_alone: _builtins.bool
     """For a new one: whether the caller's signature stands alone in the simulation."""
-    @property
-    def approval(self) -> global___ListedApproval:
+    @_builtins.property
+    def approval(self) -> Global___ListedApproval:
         """The approval; absent for a new one."""
 
-    @property
-    def simulation(self) -> twinledger.v1.ledger_service_pb2.SimulateResponse:
+    @_builtins.property
+    def simulation(self) -> _ledger_service_pb2.SimulateResponse:
         """Its operations, as if the asker and somebody of each party had signed them. A new one's are
         signed by the caller alone unless that is an admin. Absent if the caller may not read enough.
         """
 
-    @property
-    def binding_changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___BindingChange]:
+    @_builtins.property
+    def binding_changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___BindingChange]:
         """The rules that its transfers and migrations would end or begin."""
 
-    @property
-    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def parties(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For a new one: the parties to ask. Empty if the caller needs nobody."""
 
-    @property
-    def unreadable_for(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def unreadable_for(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For a new one: the parties with identities that could not read it, as far as the caller may know."""
 
-    @property
-    def conditions(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinCondition]:
+    @_builtins.property
+    def conditions(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinCondition]:
         """On request, the condition of each twin that it hands over or sells."""
 
     def __init__(
         self,
         *,
-        approval: global___ListedApproval | None = ...,
-        height: builtins.int = ...,
-        outdated: builtins.str = ...,
-        simulation: twinledger.v1.ledger_service_pb2.SimulateResponse | None = ...,
-        binding_changes: collections.abc.Iterable[global___BindingChange] | None = ...,
-        parties: collections.abc.Iterable[builtins.str] | None = ...,
-        required: builtins.int = ...,
-        unreadable_for: collections.abc.Iterable[builtins.str] | None = ...,
-        simulated_alone: builtins.bool = ...,
-        conditions: collections.abc.Iterable[global___TwinCondition] | None = ...,
+        approval: Global___ListedApproval | None = ...,
+        height: _builtins.int = ...,
+        outdated: _builtins.str = ...,
+        simulation: _ledger_service_pb2.SimulateResponse | None = ...,
+        binding_changes: _abc.Iterable[Global___BindingChange] | None = ...,
+        parties: _abc.Iterable[_builtins.str] | None = ...,
+        required: _builtins.int = ...,
+        unreadable_for: _abc.Iterable[_builtins.str] | None = ...,
+        simulated_alone: _builtins.bool = ...,
+        conditions: _abc.Iterable[Global___TwinCondition] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["approval", b"approval", "simulation", b"simulation"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["approval", b"approval", "binding_changes", b"binding_changes", "conditions", b"conditions", "height", b"height", "outdated", b"outdated", "parties", b"parties", "required", b"required", "simulated_alone", b"simulated_alone", "simulation", b"simulation", "unreadable_for", b"unreadable_for"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["approval", b"approval", "simulation", b"simulation"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval", b"approval", "binding_changes", b"binding_changes", "conditions", b"conditions", "height", b"height", "outdated", b"outdated", "parties", b"parties", "required", b"required", "simulated_alone", b"simulated_alone", "simulation", b"simulation", "unreadable_for", b"unreadable_for"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___PreviewApprovalResponse = PreviewApprovalResponse
+Global___PreviewApprovalResponse: _TypeAlias = PreviewApprovalResponse  # noqa: Y015
 
-@typing.final
-class TwinCondition(google.protobuf.message.Message):
+@_typing.final
+class TwinCondition(_message.Message):
     """The condition of a twin that is handed over or sold, as far as the caller may see it. A receiver sees
     what it will as the custodian or owner, once the present one has signed.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    VALUES_FIELD_NUMBER: builtins.int
-    ALARMS_FIELD_NUMBER: builtins.int
-    HAS_HIDDEN_ALARMS_FIELD_NUMBER: builtins.int
-    ALARM_HEIGHT_FIELD_NUMBER: builtins.int
-    UNCHECKED_BEFORE_US_FIELD_NUMBER: builtins.int
-    HAS_MIRROR_ALARMS_FIELD_NUMBER: builtins.int
-    PARTS_LEFT_FIELD_NUMBER: builtins.int
-    STAYS_WITH_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    VALUES_FIELD_NUMBER: _builtins.int
+    ALARMS_FIELD_NUMBER: _builtins.int
+    HAS_HIDDEN_ALARMS_FIELD_NUMBER: _builtins.int
+    ALARM_HEIGHT_FIELD_NUMBER: _builtins.int
+    UNCHECKED_BEFORE_US_FIELD_NUMBER: _builtins.int
+    HAS_MIRROR_ALARMS_FIELD_NUMBER: _builtins.int
+    PARTS_LEFT_FIELD_NUMBER: _builtins.int
+    STAYS_WITH_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    has_hidden_alarms: builtins.bool
+    has_hidden_alarms: _builtins.bool
     """Whether it has others, which the caller may not read."""
-    alarm_height: builtins.int
+    alarm_height: _builtins.int
     """The block that raised the newest of all those; 0 if there is none."""
-    unchecked_before_us: builtins.int
+    unchecked_before_us: _builtins.int
     """If its history was pruned or is too long to search: the block time before which alarms were not
     looked for. Else 0.
     """
-    has_mirror_alarms: builtins.bool
+    has_mirror_alarms: _builtins.bool
     """Whether it may have alarms that only a mirror knows, as on private, late or missing readings."""
-    stays_with: builtins.str
+    stays_with: _builtins.str
     """For a sale: the member that keeps the thing, if that is not the buyer."""
-    @property
-    def values(self) -> twinledger.v1.twin_service_pb2.Twin:
+    @_builtins.property
+    def values(self) -> _twin_service_pb2.Twin:
         """Its values. Absent for a part, and if the caller may read none."""
 
-    @property
-    def alarms(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___OpenAlarm]:
+    @_builtins.property
+    def alarms(self) -> _containers.RepeatedCompositeFieldContainer[Global___OpenAlarm]:
         """Its open alarms that the ledger raised, by name."""
 
-    @property
-    def parts_left(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def parts_left(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The parts that it contains and that would stay with the giver."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        values: twinledger.v1.twin_service_pb2.Twin | None = ...,
-        alarms: collections.abc.Iterable[global___OpenAlarm] | None = ...,
-        has_hidden_alarms: builtins.bool = ...,
-        alarm_height: builtins.int = ...,
-        unchecked_before_us: builtins.int = ...,
-        has_mirror_alarms: builtins.bool = ...,
-        parts_left: collections.abc.Iterable[builtins.str] | None = ...,
-        stays_with: builtins.str = ...,
+        twin_id: _builtins.str = ...,
+        values: _twin_service_pb2.Twin | None = ...,
+        alarms: _abc.Iterable[Global___OpenAlarm] | None = ...,
+        has_hidden_alarms: _builtins.bool = ...,
+        alarm_height: _builtins.int = ...,
+        unchecked_before_us: _builtins.int = ...,
+        has_mirror_alarms: _builtins.bool = ...,
+        parts_left: _abc.Iterable[_builtins.str] | None = ...,
+        stays_with: _builtins.str = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["values", b"values"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["alarm_height", b"alarm_height", "alarms", b"alarms", "has_hidden_alarms", b"has_hidden_alarms", "has_mirror_alarms", b"has_mirror_alarms", "parts_left", b"parts_left", "stays_with", b"stays_with", "twin_id", b"twin_id", "unchecked_before_us", b"unchecked_before_us", "values", b"values"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["values", b"values"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["alarm_height", b"alarm_height", "alarms", b"alarms", "has_hidden_alarms", b"has_hidden_alarms", "has_mirror_alarms", b"has_mirror_alarms", "parts_left", b"parts_left", "stays_with", b"stays_with", "twin_id", b"twin_id", "unchecked_before_us", b"unchecked_before_us", "values", b"values"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TwinCondition = TwinCondition
+Global___TwinCondition: _TypeAlias = TwinCondition  # noqa: Y015
 
-@typing.final
-class OpenAlarm(google.protobuf.message.Message):
+@_typing.final
+class OpenAlarm(_message.Message):
     """The open alarms of one name."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    COUNT_FIELD_NUMBER: builtins.int
-    FIRST_US_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    FIRST_US_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """The events' name."""
-    count: builtins.int
+    count: _builtins.int
     """How many are open."""
-    first_us: builtins.int
+    first_us: _builtins.int
     """The time of the earliest; microseconds since 1970."""
-    height: builtins.int
+    height: _builtins.int
     """The block that raised the last one."""
-    @property
-    def value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def value(self) -> _value_pb2.Value:
         """The value of the last one raised."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        count: builtins.int = ...,
-        first_us: builtins.int = ...,
-        value: twinledger.v1.value_pb2.Value | None = ...,
-        height: builtins.int = ...,
+        name: _builtins.str = ...,
+        count: _builtins.int = ...,
+        first_us: _builtins.int = ...,
+        value: _value_pb2.Value | None = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["count", b"count", "first_us", b"first_us", "height", b"height", "name", b"name", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["count", b"count", "first_us", b"first_us", "height", b"height", "name", b"name", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___OpenAlarm = OpenAlarm
+Global___OpenAlarm: _TypeAlias = OpenAlarm  # noqa: Y015

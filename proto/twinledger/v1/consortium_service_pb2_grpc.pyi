@@ -3,188 +3,140 @@
 isort:skip_file
 Reading who is in the consortium, and the models and rules that its members share."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.consortium_service_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import consortium_service_pb2 as _consortium_service_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class ConsortiumServiceStub:
     """Reads members, nodes, identities, models and rules as this node has executed them."""
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    GetConsortium: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.GetConsortiumRequest,
-        twinledger.v1.consortium_service_pb2.GetConsortiumResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> ConsortiumServiceAsyncStub: ...
+    GetConsortium: _grpc.UnaryUnaryMultiCallable[_consortium_service_pb2.GetConsortiumRequest, _consortium_service_pb2.GetConsortiumResponse]
     """The members and their nodes."""
-
-    ListProposals: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListProposalsRequest,
-        twinledger.v1.consortium_service_pb2.ListProposalsResponse,
-    ]
+    ListProposals: _grpc.UnaryUnaryMultiCallable[_consortium_service_pb2.ListProposalsRequest, _consortium_service_pb2.ListProposalsResponse]
     """Proposals, the newest first, a page at a time."""
-
-    ListIdentities: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListIdentitiesRequest,
-        twinledger.v1.consortium_service_pb2.ListIdentitiesResponse,
-    ]
+    ListIdentities: _grpc.UnaryUnaryMultiCallable[_consortium_service_pb2.ListIdentitiesRequest, _consortium_service_pb2.ListIdentitiesResponse]
     """Identities in the order of their names, a page at a time."""
-
-    GetModel: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.GetModelRequest,
-        twinledger.v1.consortium_service_pb2.GetModelResponse,
-    ]
+    GetModel: _grpc.UnaryUnaryMultiCallable[_consortium_service_pb2.GetModelRequest, _consortium_service_pb2.GetModelResponse]
     """One model, without what it inherits."""
-
-    ListModels: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListModelsRequest,
-        twinledger.v1.consortium_service_pb2.ListModelsResponse,
-    ]
+    ListModels: _grpc.UnaryUnaryMultiCallable[_consortium_service_pb2.ListModelsRequest, _consortium_service_pb2.ListModelsResponse]
     """Models in the order of their ids, a page at a time."""
-
-    ListRules: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListRulesRequest,
-        twinledger.v1.consortium_service_pb2.ListRulesResponse,
-    ]
+    ListRules: _grpc.UnaryUnaryMultiCallable[_consortium_service_pb2.ListRulesRequest, _consortium_service_pb2.ListRulesResponse]
     """The rules that act by themselves, in the order of their names, a page at a time."""
-
-    ListApprovals: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListApprovalsRequest,
-        twinledger.v1.consortium_service_pb2.ListApprovalsResponse,
-    ]
+    ListApprovals: _grpc.UnaryUnaryMultiCallable[_consortium_service_pb2.ListApprovalsRequest, _consortium_service_pb2.ListApprovalsResponse]
     """The approvals that the caller may read, the newest first, a page at a time."""
-
-    PreviewApproval: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.PreviewApprovalRequest,
-        twinledger.v1.consortium_service_pb2.PreviewApprovalResponse,
-    ]
+    PreviewApproval: _grpc.UnaryUnaryMultiCallable[_consortium_service_pb2.PreviewApprovalRequest, _consortium_service_pb2.PreviewApprovalResponse]
     """One approval, or one that the caller is about to ask for, with what executing it would do."""
 
-class ConsortiumServiceAsyncStub:
+@_typing.type_check_only
+class ConsortiumServiceAsyncStub(ConsortiumServiceStub):
     """Reads members, nodes, identities, models and rules as this node has executed them."""
 
-    GetConsortium: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.GetConsortiumRequest,
-        twinledger.v1.consortium_service_pb2.GetConsortiumResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    GetConsortium: _aio.UnaryUnaryMultiCallable[_consortium_service_pb2.GetConsortiumRequest, _consortium_service_pb2.GetConsortiumResponse]  # type: ignore[assignment]
     """The members and their nodes."""
-
-    ListProposals: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListProposalsRequest,
-        twinledger.v1.consortium_service_pb2.ListProposalsResponse,
-    ]
+    ListProposals: _aio.UnaryUnaryMultiCallable[_consortium_service_pb2.ListProposalsRequest, _consortium_service_pb2.ListProposalsResponse]  # type: ignore[assignment]
     """Proposals, the newest first, a page at a time."""
-
-    ListIdentities: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListIdentitiesRequest,
-        twinledger.v1.consortium_service_pb2.ListIdentitiesResponse,
-    ]
+    ListIdentities: _aio.UnaryUnaryMultiCallable[_consortium_service_pb2.ListIdentitiesRequest, _consortium_service_pb2.ListIdentitiesResponse]  # type: ignore[assignment]
     """Identities in the order of their names, a page at a time."""
-
-    GetModel: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.GetModelRequest,
-        twinledger.v1.consortium_service_pb2.GetModelResponse,
-    ]
+    GetModel: _aio.UnaryUnaryMultiCallable[_consortium_service_pb2.GetModelRequest, _consortium_service_pb2.GetModelResponse]  # type: ignore[assignment]
     """One model, without what it inherits."""
-
-    ListModels: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListModelsRequest,
-        twinledger.v1.consortium_service_pb2.ListModelsResponse,
-    ]
+    ListModels: _aio.UnaryUnaryMultiCallable[_consortium_service_pb2.ListModelsRequest, _consortium_service_pb2.ListModelsResponse]  # type: ignore[assignment]
     """Models in the order of their ids, a page at a time."""
-
-    ListRules: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListRulesRequest,
-        twinledger.v1.consortium_service_pb2.ListRulesResponse,
-    ]
+    ListRules: _aio.UnaryUnaryMultiCallable[_consortium_service_pb2.ListRulesRequest, _consortium_service_pb2.ListRulesResponse]  # type: ignore[assignment]
     """The rules that act by themselves, in the order of their names, a page at a time."""
-
-    ListApprovals: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.ListApprovalsRequest,
-        twinledger.v1.consortium_service_pb2.ListApprovalsResponse,
-    ]
+    ListApprovals: _aio.UnaryUnaryMultiCallable[_consortium_service_pb2.ListApprovalsRequest, _consortium_service_pb2.ListApprovalsResponse]  # type: ignore[assignment]
     """The approvals that the caller may read, the newest first, a page at a time."""
-
-    PreviewApproval: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.consortium_service_pb2.PreviewApprovalRequest,
-        twinledger.v1.consortium_service_pb2.PreviewApprovalResponse,
-    ]
+    PreviewApproval: _aio.UnaryUnaryMultiCallable[_consortium_service_pb2.PreviewApprovalRequest, _consortium_service_pb2.PreviewApprovalResponse]  # type: ignore[assignment]
     """One approval, or one that the caller is about to ask for, with what executing it would do."""
 
-class ConsortiumServiceServicer(metaclass=abc.ABCMeta):
+class ConsortiumServiceServicer(metaclass=_abc_1.ABCMeta):
     """Reads members, nodes, identities, models and rules as this node has executed them."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetConsortium(
         self,
-        request: twinledger.v1.consortium_service_pb2.GetConsortiumRequest,
+        request: _consortium_service_pb2.GetConsortiumRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.consortium_service_pb2.GetConsortiumResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.GetConsortiumResponse]]:
+    ) -> _typing.Union[_consortium_service_pb2.GetConsortiumResponse, _abc.Awaitable[_consortium_service_pb2.GetConsortiumResponse]]:
         """The members and their nodes."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListProposals(
         self,
-        request: twinledger.v1.consortium_service_pb2.ListProposalsRequest,
+        request: _consortium_service_pb2.ListProposalsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.consortium_service_pb2.ListProposalsResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.ListProposalsResponse]]:
+    ) -> _typing.Union[_consortium_service_pb2.ListProposalsResponse, _abc.Awaitable[_consortium_service_pb2.ListProposalsResponse]]:
         """Proposals, the newest first, a page at a time."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListIdentities(
         self,
-        request: twinledger.v1.consortium_service_pb2.ListIdentitiesRequest,
+        request: _consortium_service_pb2.ListIdentitiesRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.consortium_service_pb2.ListIdentitiesResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.ListIdentitiesResponse]]:
+    ) -> _typing.Union[_consortium_service_pb2.ListIdentitiesResponse, _abc.Awaitable[_consortium_service_pb2.ListIdentitiesResponse]]:
         """Identities in the order of their names, a page at a time."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetModel(
         self,
-        request: twinledger.v1.consortium_service_pb2.GetModelRequest,
+        request: _consortium_service_pb2.GetModelRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.consortium_service_pb2.GetModelResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.GetModelResponse]]:
+    ) -> _typing.Union[_consortium_service_pb2.GetModelResponse, _abc.Awaitable[_consortium_service_pb2.GetModelResponse]]:
         """One model, without what it inherits."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListModels(
         self,
-        request: twinledger.v1.consortium_service_pb2.ListModelsRequest,
+        request: _consortium_service_pb2.ListModelsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.consortium_service_pb2.ListModelsResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.ListModelsResponse]]:
+    ) -> _typing.Union[_consortium_service_pb2.ListModelsResponse, _abc.Awaitable[_consortium_service_pb2.ListModelsResponse]]:
         """Models in the order of their ids, a page at a time."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListRules(
         self,
-        request: twinledger.v1.consortium_service_pb2.ListRulesRequest,
+        request: _consortium_service_pb2.ListRulesRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.consortium_service_pb2.ListRulesResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.ListRulesResponse]]:
+    ) -> _typing.Union[_consortium_service_pb2.ListRulesResponse, _abc.Awaitable[_consortium_service_pb2.ListRulesResponse]]:
         """The rules that act by themselves, in the order of their names, a page at a time."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListApprovals(
         self,
-        request: twinledger.v1.consortium_service_pb2.ListApprovalsRequest,
+        request: _consortium_service_pb2.ListApprovalsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.consortium_service_pb2.ListApprovalsResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.ListApprovalsResponse]]:
+    ) -> _typing.Union[_consortium_service_pb2.ListApprovalsResponse, _abc.Awaitable[_consortium_service_pb2.ListApprovalsResponse]]:
         """The approvals that the caller may read, the newest first, a page at a time."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def PreviewApproval(
         self,
-        request: twinledger.v1.consortium_service_pb2.PreviewApprovalRequest,
+        request: _consortium_service_pb2.PreviewApprovalRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.consortium_service_pb2.PreviewApprovalResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.PreviewApprovalResponse]]:
+    ) -> _typing.Union[_consortium_service_pb2.PreviewApprovalResponse, _abc.Awaitable[_consortium_service_pb2.PreviewApprovalResponse]]:
         """One approval, or one that the caller is about to ask for, with what executing it would do."""
 
-def add_ConsortiumServiceServicer_to_server(servicer: ConsortiumServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_ConsortiumServiceServicer_to_server(servicer: ConsortiumServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

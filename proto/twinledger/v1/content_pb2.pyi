@@ -5,47 +5,53 @@ Detached content: the ledger holds a commitment, and only the nodes of named mem
 bytes. It serves private properties and files. See docs/privacy.md.
 """
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class PutContent(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class PutContent(_message.Message):
     """Sets a private property, or attaches a file, by committing to bytes that are not in the ledger.
     Needs write at the path, and a first author who is one of the readers. Raises the twin's version
     by 1; the new version is the content's number.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    COMMITMENT_FIELD_NUMBER: builtins.int
-    READERS_FIELD_NUMBER: builtins.int
-    ERASED_THROUGH_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    COMMITMENT_FIELD_NUMBER: _builtins.int
+    READERS_FIELD_NUMBER: _builtins.int
+    ERASED_THROUGH_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    path: builtins.str
+    path: _builtins.str
     """reported/PATH or desired/PATH for a private property, file/PATH for a file."""
-    commitment: builtins.bytes
+    commitment: _builtins.bytes
     """The commitment, 32 bytes: docs/formats, "Content". It binds the first author."""
-    erased_through: builtins.int
+    erased_through: _builtins.int
     """The path's erased_through, as the author saw it when it staged the bytes. An erasure since then
     has destroyed them, and so refuses this operation.
     """
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was observed; microseconds since 1970. Absent: not stated."""
-    @property
-    def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def readers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Who may read it: subjects that name a member or an identity, strictly ascending. If the path has
         content that is not erased, they must be its present readers.
         """
@@ -53,198 +59,227 @@ class PutContent(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        path: builtins.str = ...,
-        commitment: builtins.bytes = ...,
-        readers: collections.abc.Iterable[builtins.str] | None = ...,
-        erased_through: builtins.int = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        path: _builtins.str = ...,
+        commitment: _builtins.bytes = ...,
+        readers: _abc.Iterable[_builtins.str] | None = ...,
+        erased_through: _builtins.int = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "commitment", b"commitment", "erased_through", b"erased_through", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "readers", b"readers", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "commitment", b"commitment", "erased_through", b"erased_through", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "readers", b"readers", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___PutContent = PutContent
+Global___PutContent: _TypeAlias = PutContent  # noqa: Y015
 
-@typing.final
-class ShareContent(google.protobuf.message.Message):
+@_typing.final
+class ShareContent(_message.Message):
     """Changes the readers of content. An added member gets the newest version and later ones; a removed
     member is asked to destroy every version. Needs a first author who is a reader, and either
     administer at the path, or write as an admin or operator of the member that first put the content.
     Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    ADD_FIELD_NUMBER: builtins.int
-    REMOVE_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    ADD_FIELD_NUMBER: _builtins.int
+    REMOVE_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    path: builtins.str
+    path: _builtins.str
     """The content's path, as in PutContent."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    @property
-    def add(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def add(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The subjects to add."""
 
-    @property
-    def remove(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def remove(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The subjects to remove. At least one reader must remain."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        path: builtins.str = ...,
-        add: collections.abc.Iterable[builtins.str] | None = ...,
-        remove: collections.abc.Iterable[builtins.str] | None = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        path: _builtins.str = ...,
+        add: _abc.Iterable[_builtins.str] | None = ...,
+        remove: _abc.Iterable[_builtins.str] | None = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "add", b"add", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "remove", b"remove", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "add", b"add", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "remove", b"remove", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___ShareContent = ShareContent
+Global___ShareContent: _TypeAlias = ShareContent  # noqa: Y015
 
-@typing.final
-class EraseContent(google.protobuf.message.Message):
+@_typing.final
+class EraseContent(_message.Message):
     """Asks every holder to destroy every version of content. Needs the rights of ShareContent, but the
     author need not be a reader. Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    path: builtins.str
+    path: _builtins.str
     """The content's path, as in PutContent."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        path: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        path: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___EraseContent = EraseContent
+Global___EraseContent: _TypeAlias = EraseContent  # noqa: Y015
 
-@typing.final
-class ContentReference(google.protobuf.message.Message):
+@_typing.final
+class ContentReference(_message.Message):
     """Names one version of content. Holders store and serve by all four fields, never by the commitment
     alone.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    AUTHOR_FIELD_NUMBER: builtins.int
-    COMMITMENT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    AUTHOR_FIELD_NUMBER: _builtins.int
+    COMMITMENT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    path: builtins.str
+    path: _builtins.str
     """The content's path."""
-    author: builtins.str
+    author: _builtins.str
     """The first author of its PutContent, member/name."""
-    commitment: builtins.bytes
+    commitment: _builtins.bytes
     """Its commitment, 32 bytes."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        path: builtins.str = ...,
-        author: builtins.str = ...,
-        commitment: builtins.bytes = ...,
+        twin_id: _builtins.str = ...,
+        path: _builtins.str = ...,
+        author: _builtins.str = ...,
+        commitment: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["author", b"author", "commitment", b"commitment", "path", b"path", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["author", b"author", "commitment", b"commitment", "path", b"path", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ContentReference = ContentReference
+Global___ContentReference: _TypeAlias = ContentReference  # noqa: Y015
 
-@typing.final
-class StagedContent(google.protobuf.message.Message):
+@_typing.final
+class StagedContent(_message.Message):
     """Describes content that no transaction has committed to yet."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    REFERENCE_FIELD_NUMBER: builtins.int
-    READERS_FIELD_NUMBER: builtins.int
-    ERASED_THROUGH_FIELD_NUMBER: builtins.int
-    EXPIRES_AT_US_FIELD_NUMBER: builtins.int
-    erased_through: builtins.int
+    REFERENCE_FIELD_NUMBER: _builtins.int
+    READERS_FIELD_NUMBER: _builtins.int
+    ERASED_THROUGH_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_US_FIELD_NUMBER: _builtins.int
+    erased_through: _builtins.int
     """As in the coming PutContent."""
-    expires_at_us: builtins.int
+    expires_at_us: _builtins.int
     """When holders may drop it if no transaction has committed to it; microseconds since 1970, at most
     a day ahead. The transaction must expire before that.
     """
-    @property
-    def reference(self) -> global___ContentReference:
+    @_builtins.property
+    def reference(self) -> Global___ContentReference:
         """The content."""
 
-    @property
-    def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def readers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """As in the coming PutContent."""
 
     def __init__(
         self,
         *,
-        reference: global___ContentReference | None = ...,
-        readers: collections.abc.Iterable[builtins.str] | None = ...,
-        erased_through: builtins.int = ...,
-        expires_at_us: builtins.int = ...,
+        reference: Global___ContentReference | None = ...,
+        readers: _abc.Iterable[_builtins.str] | None = ...,
+        erased_through: _builtins.int = ...,
+        expires_at_us: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["reference", b"reference"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["erased_through", b"erased_through", "expires_at_us", b"expires_at_us", "readers", b"readers", "reference", b"reference"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["reference", b"reference"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["erased_through", b"erased_through", "expires_at_us", b"expires_at_us", "readers", b"readers", "reference", b"reference"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StagedContent = StagedContent
+Global___StagedContent: _TypeAlias = StagedContent  # noqa: Y015
 
-@typing.final
-class HolderStatement(google.protobuf.message.Message):
+@_typing.final
+class HolderStatement(_message.Message):
     """A holder's signed account of one path: docs/formats, "Holder's statement"."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    BODY_FIELD_NUMBER: builtins.int
-    SIGNATURE_FIELD_NUMBER: builtins.int
-    body: builtins.bytes
+    BODY_FIELD_NUMBER: _builtins.int
+    SIGNATURE_FIELD_NUMBER: _builtins.int
+    body: _builtins.bytes
     """The canonical bytes that were signed."""
-    signature: builtins.bytes
+    signature: _builtins.bytes
     """The signature of the holder's witness key, 64 bytes."""
     def __init__(
         self,
         *,
-        body: builtins.bytes = ...,
-        signature: builtins.bytes = ...,
+        body: _builtins.bytes = ...,
+        signature: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["body", b"body", "signature", b"signature"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["body", b"body", "signature", b"signature"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HolderStatement = HolderStatement
+Global___HolderStatement: _TypeAlias = HolderStatement  # noqa: Y015

@@ -3,387 +3,445 @@
 isort:skip_file
 Storing and reading detached content."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.content_pb2
-import twinledger.v1.ledger_service_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import content_pb2 as _content_pb2
+from twinledger.v1 import ledger_service_pb2 as _ledger_service_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class StageContentRequest(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class StageContentRequest(_message.Message):
     """A part of the content to stage."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    START_FIELD_NUMBER: builtins.int
-    CHUNK_FIELD_NUMBER: builtins.int
-    chunk: builtins.bytes
+    START_FIELD_NUMBER: _builtins.int
+    CHUNK_FIELD_NUMBER: _builtins.int
+    chunk: _builtins.bytes
     """The next chunk."""
-    @property
-    def start(self) -> global___StagingStart:
+    @_builtins.property
+    def start(self) -> Global___StagingStart:
         """What is staged."""
 
     def __init__(
         self,
         *,
-        start: global___StagingStart | None = ...,
-        chunk: builtins.bytes = ...,
+        start: Global___StagingStart | None = ...,
+        chunk: _builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["chunk", b"chunk", "part", b"part", "start", b"start"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["chunk", b"chunk", "part", b"part", "start", b"start"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["start", "chunk"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "part", b"part", "start", b"start"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "part", b"part", "start", b"start"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_part: _TypeAlias = _typing.Literal["start", "chunk"]  # noqa: Y015
+    _WhichOneofArgType_part: _TypeAlias = _typing.Literal["part", b"part"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_part) -> _WhichOneofReturnType_part | None: ...
 
-global___StageContentRequest = StageContentRequest
+Global___StageContentRequest: _TypeAlias = StageContentRequest  # noqa: Y015
 
-@typing.final
-class StagingStart(google.protobuf.message.Message):
+@_typing.final
+class StagingStart(_message.Message):
     """Begins or continues staging."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CONTENT_FIELD_NUMBER: builtins.int
-    HEADER_FIELD_NUMBER: builtins.int
-    COPIES_FIELD_NUMBER: builtins.int
-    header: builtins.bytes
+    CONTENT_FIELD_NUMBER: _builtins.int
+    HEADER_FIELD_NUMBER: _builtins.int
+    COPIES_FIELD_NUMBER: _builtins.int
+    header: _builtins.bytes
     """Its header: docs/formats, "Content"."""
-    copies: builtins.int
+    copies: _builtins.int
     """How many holders must have it on disk, this node included. 0: two, or one if there is no other."""
-    @property
-    def content(self) -> twinledger.v1.content_pb2.StagedContent:
+    @_builtins.property
+    def content(self) -> _content_pb2.StagedContent:
         """The content. Its author must be the caller."""
 
     def __init__(
         self,
         *,
-        content: twinledger.v1.content_pb2.StagedContent | None = ...,
-        header: builtins.bytes = ...,
-        copies: builtins.int = ...,
+        content: _content_pb2.StagedContent | None = ...,
+        header: _builtins.bytes = ...,
+        copies: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["content", b"content"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["content", b"content", "copies", b"copies", "header", b"header"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["content", b"content"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["content", b"content", "copies", b"copies", "header", b"header"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StagingStart = StagingStart
+Global___StagingStart: _TypeAlias = StagingStart  # noqa: Y015
 
-@typing.final
-class StageContentResponse(google.protobuf.message.Message):
+@_typing.final
+class StageContentResponse(_message.Message):
     """The progress of staging: the answer to the start, then at least every few seconds. The stream ends
     without an error once enough holders have the content on disk.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHUNKS_FIELD_NUMBER: builtins.int
-    HOLDERS_FIELD_NUMBER: builtins.int
-    COPIED_CHUNKS_FIELD_NUMBER: builtins.int
-    chunks: builtins.int
+    CHUNKS_FIELD_NUMBER: _builtins.int
+    HOLDERS_FIELD_NUMBER: _builtins.int
+    COPIED_CHUNKS_FIELD_NUMBER: _builtins.int
+    chunks: _builtins.int
     """The number of chunks that this node has."""
-    copied_chunks: builtins.int
+    copied_chunks: _builtins.int
     """The number of chunks that the furthest of the other holders has."""
-    @property
-    def holders(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def holders(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The members that have all of it on disk."""
 
     def __init__(
         self,
         *,
-        chunks: builtins.int = ...,
-        holders: collections.abc.Iterable[builtins.str] | None = ...,
-        copied_chunks: builtins.int = ...,
+        chunks: _builtins.int = ...,
+        holders: _abc.Iterable[_builtins.str] | None = ...,
+        copied_chunks: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["chunks", b"chunks", "copied_chunks", b"copied_chunks", "holders", b"holders"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunks", b"chunks", "copied_chunks", b"copied_chunks", "holders", b"holders"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StageContentResponse = StageContentResponse
+Global___StageContentResponse: _TypeAlias = StageContentResponse  # noqa: Y015
 
-@typing.final
-class ReadContentRequest(google.protobuf.message.Message):
+@_typing.final
+class ReadContentRequest(_message.Message):
     """Asks for content."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    REFERENCE_FIELD_NUMBER: builtins.int
-    FIRST_CHUNK_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    first_chunk: builtins.int
+    REFERENCE_FIELD_NUMBER: _builtins.int
+    FIRST_CHUNK_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    first_chunk: _builtins.int
     """The first chunk that is wanted, from 0."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
-    @property
-    def reference(self) -> twinledger.v1.content_pb2.ContentReference:
+    @_builtins.property
+    def reference(self) -> _content_pb2.ContentReference:
         """The version."""
 
     def __init__(
         self,
         *,
-        reference: twinledger.v1.content_pb2.ContentReference | None = ...,
-        first_chunk: builtins.int = ...,
-        min_height: builtins.int = ...,
+        reference: _content_pb2.ContentReference | None = ...,
+        first_chunk: _builtins.int = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["reference", b"reference"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["first_chunk", b"first_chunk", "min_height", b"min_height", "reference", b"reference"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["reference", b"reference"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["first_chunk", b"first_chunk", "min_height", b"min_height", "reference", b"reference"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadContentRequest = ReadContentRequest
+Global___ReadContentRequest: _TypeAlias = ReadContentRequest  # noqa: Y015
 
-@typing.final
-class ReadContentResponse(google.protobuf.message.Message):
+@_typing.final
+class ReadContentResponse(_message.Message):
     """A part of content."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEADER_FIELD_NUMBER: builtins.int
-    CHUNK_FIELD_NUMBER: builtins.int
-    header: builtins.bytes
+    HEADER_FIELD_NUMBER: _builtins.int
+    CHUNK_FIELD_NUMBER: _builtins.int
+    header: _builtins.bytes
     """The header."""
-    chunk: builtins.bytes
+    chunk: _builtins.bytes
     """A chunk, in order from the first one asked for."""
     def __init__(
         self,
         *,
-        header: builtins.bytes = ...,
-        chunk: builtins.bytes = ...,
+        header: _builtins.bytes = ...,
+        chunk: _builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["chunk", b"chunk", "header", b"header", "part", b"part"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["chunk", b"chunk", "header", b"header", "part", b"part"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["header", "chunk"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "header", b"header", "part", b"part"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "header", b"header", "part", b"part"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_part: _TypeAlias = _typing.Literal["header", "chunk"]  # noqa: Y015
+    _WhichOneofArgType_part: _TypeAlias = _typing.Literal["part", b"part"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_part) -> _WhichOneofReturnType_part | None: ...
 
-global___ReadContentResponse = ReadContentResponse
+Global___ReadContentResponse: _TypeAlias = ReadContentResponse  # noqa: Y015
 
-@typing.final
-class ReadHeadersRequest(google.protobuf.message.Message):
+@_typing.final
+class ReadHeadersRequest(_message.Message):
     """Asks for headers and values."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    REFERENCES_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    min_height: builtins.int
+    REFERENCES_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    min_height: _builtins.int
     """As in ReadContentRequest."""
-    @property
-    def references(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.content_pb2.ContentReference]:
+    @_builtins.property
+    def references(self) -> _containers.RepeatedCompositeFieldContainer[_content_pb2.ContentReference]:
         """The versions, at most 256."""
 
     def __init__(
         self,
         *,
-        references: collections.abc.Iterable[twinledger.v1.content_pb2.ContentReference] | None = ...,
-        min_height: builtins.int = ...,
+        references: _abc.Iterable[_content_pb2.ContentReference] | None = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["min_height", b"min_height", "references", b"references"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["min_height", b"min_height", "references", b"references"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadHeadersRequest = ReadHeadersRequest
+Global___ReadHeadersRequest: _TypeAlias = ReadHeadersRequest  # noqa: Y015
 
-@typing.final
-class ReadHeadersResponse(google.protobuf.message.Message):
+@_typing.final
+class ReadHeadersResponse(_message.Message):
     """Headers and values."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CONTENTS_FIELD_NUMBER: builtins.int
-    @property
-    def contents(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___HeldContent]:
+    CONTENTS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def contents(self) -> _containers.RepeatedCompositeFieldContainer[Global___HeldContent]:
         """One for each reference, in their order. If they exceed 2 MiB, only for the first ones."""
 
     def __init__(
         self,
         *,
-        contents: collections.abc.Iterable[global___HeldContent] | None = ...,
+        contents: _abc.Iterable[Global___HeldContent] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["contents", b"contents"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["contents", b"contents"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadHeadersResponse = ReadHeadersResponse
+Global___ReadHeadersResponse: _TypeAlias = ReadHeadersResponse  # noqa: Y015
 
-@typing.final
-class HeldContent(google.protobuf.message.Message):
+@_typing.final
+class HeldContent(_message.Message):
     """The header of one version, or the reason why the caller does not get it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEADER_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    MISMATCH_FIELD_NUMBER: builtins.int
-    ERROR_FIELD_NUMBER: builtins.int
-    header: builtins.bytes
+    HEADER_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    MISMATCH_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    header: _builtins.bytes
     """The header; empty with an error."""
-    value: builtins.bytes
+    value: _builtins.bytes
     """For a private property: its bytes, a canonical value unless the author lied."""
-    mismatch: builtins.str
+    mismatch: _builtins.str
     """For a private property: why the value does not fit the twin's present model. Empty if it fits."""
-    @property
-    def error(self) -> twinledger.v1.ledger_service_pb2.Error:
+    @_builtins.property
+    def error(self) -> _ledger_service_pb2.Error:
         """Why there is no header."""
 
     def __init__(
         self,
         *,
-        header: builtins.bytes = ...,
-        value: builtins.bytes = ...,
-        mismatch: builtins.str = ...,
-        error: twinledger.v1.ledger_service_pb2.Error | None = ...,
+        header: _builtins.bytes = ...,
+        value: _builtins.bytes = ...,
+        mismatch: _builtins.str = ...,
+        error: _ledger_service_pb2.Error | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["error", b"error"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["error", b"error", "header", b"header", "mismatch", b"mismatch", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["error", b"error"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "header", b"header", "mismatch", b"mismatch", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HeldContent = HeldContent
+Global___HeldContent: _TypeAlias = HeldContent  # noqa: Y015
 
-@typing.final
-class GetContentStatusRequest(google.protobuf.message.Message):
+@_typing.final
+class GetContentStatusRequest(_message.Message):
     """Asks who holds a path."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    path: builtins.str
+    path: _builtins.str
     """The content's path."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """As in ReadContentRequest."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        path: builtins.str = ...,
-        min_height: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        path: _builtins.str = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["min_height", b"min_height", "path", b"path", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["min_height", b"min_height", "path", b"path", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetContentStatusRequest = GetContentStatusRequest
+Global___GetContentStatusRequest: _TypeAlias = GetContentStatusRequest  # noqa: Y015
 
-@typing.final
-class GetContentStatusResponse(google.protobuf.message.Message):
+@_typing.final
+class GetContentStatusResponse(_message.Message):
     """The holders' statements."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HOLDERS_FIELD_NUMBER: builtins.int
-    @property
-    def holders(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___HolderAnswer]:
+    HOLDERS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def holders(self) -> _containers.RepeatedCompositeFieldContainer[Global___HolderAnswer]:
         """One for each member in the path's record, ordered by name."""
 
     def __init__(
         self,
         *,
-        holders: collections.abc.Iterable[global___HolderAnswer] | None = ...,
+        holders: _abc.Iterable[Global___HolderAnswer] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["holders", b"holders"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["holders", b"holders"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetContentStatusResponse = GetContentStatusResponse
+Global___GetContentStatusResponse: _TypeAlias = GetContentStatusResponse  # noqa: Y015
 
-@typing.final
-class HolderAnswer(google.protobuf.message.Message):
+@_typing.final
+class HolderAnswer(_message.Message):
     """One holder's answer."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBER_FIELD_NUMBER: builtins.int
-    STATEMENT_FIELD_NUMBER: builtins.int
-    ERROR_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    MEMBER_FIELD_NUMBER: _builtins.int
+    STATEMENT_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """The member."""
-    @property
-    def statement(self) -> twinledger.v1.content_pb2.HolderStatement:
+    @_builtins.property
+    def statement(self) -> _content_pb2.HolderStatement:
         """The newest statement that this node has of it; absent if it has none."""
 
-    @property
-    def error(self) -> twinledger.v1.ledger_service_pb2.Error:
+    @_builtins.property
+    def error(self) -> _ledger_service_pb2.Error:
         """Why it gave no statement just now; absent if it did."""
 
     def __init__(
         self,
         *,
-        member: builtins.str = ...,
-        statement: twinledger.v1.content_pb2.HolderStatement | None = ...,
-        error: twinledger.v1.ledger_service_pb2.Error | None = ...,
+        member: _builtins.str = ...,
+        statement: _content_pb2.HolderStatement | None = ...,
+        error: _ledger_service_pb2.Error | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["error", b"error", "statement", b"statement"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["error", b"error", "member", b"member", "statement", b"statement"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "statement", b"statement"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "member", b"member", "statement", b"statement"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HolderAnswer = HolderAnswer
+Global___HolderAnswer: _TypeAlias = HolderAnswer  # noqa: Y015
 
-@typing.final
-class ListHeldRequest(google.protobuf.message.Message):
+@_typing.final
+class ListHeldRequest(_message.Message):
     """Asks for a page of a member's paths."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBER_FIELD_NUMBER: builtins.int
-    AFTER_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    MEMBER_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """The member."""
-    after: builtins.str
+    after: _builtins.str
     """The last page's next_after; empty for the first page."""
     def __init__(
         self,
         *,
-        member: builtins.str = ...,
-        after: builtins.str = ...,
+        member: _builtins.str = ...,
+        after: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after", b"after", "member", b"member"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "member", b"member"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListHeldRequest = ListHeldRequest
+Global___ListHeldRequest: _TypeAlias = ListHeldRequest  # noqa: Y015
 
-@typing.final
-class ListHeldResponse(google.protobuf.message.Message):
+@_typing.final
+class ListHeldResponse(_message.Message):
     """A page of a member's paths. It may be empty and yet not the last."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PATHS_FIELD_NUMBER: builtins.int
-    NEXT_AFTER_FIELD_NUMBER: builtins.int
-    SOLE_COLLECTIONS_FIELD_NUMBER: builtins.int
-    SHARED_COLLECTIONS_FIELD_NUMBER: builtins.int
-    next_after: builtins.str
+    PATHS_FIELD_NUMBER: _builtins.int
+    NEXT_AFTER_FIELD_NUMBER: _builtins.int
+    SOLE_COLLECTIONS_FIELD_NUMBER: _builtins.int
+    SHARED_COLLECTIONS_FIELD_NUMBER: _builtins.int
+    next_after: _builtins.str
     """Where the next page begins; empty after the last."""
-    sole_collections: builtins.int
+    sole_collections: _builtins.int
     """On the first page: the number of collections of private series that only this member holds."""
-    shared_collections: builtins.int
+    shared_collections: _builtins.int
     """On the first page: the number of those that it holds with others."""
-    @property
-    def paths(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___HeldPath]:
+    @_builtins.property
+    def paths(self) -> _containers.RepeatedCompositeFieldContainer[Global___HeldPath]:
         """The paths, ordered by TWIN/PATH."""
 
     def __init__(
         self,
         *,
-        paths: collections.abc.Iterable[global___HeldPath] | None = ...,
-        next_after: builtins.str = ...,
-        sole_collections: builtins.int = ...,
-        shared_collections: builtins.int = ...,
+        paths: _abc.Iterable[Global___HeldPath] | None = ...,
+        next_after: _builtins.str = ...,
+        sole_collections: _builtins.int = ...,
+        shared_collections: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["next_after", b"next_after", "paths", b"paths", "shared_collections", b"shared_collections", "sole_collections", b"sole_collections"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["next_after", b"next_after", "paths", b"paths", "shared_collections", b"shared_collections", "sole_collections", b"sole_collections"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListHeldResponse = ListHeldResponse
+Global___ListHeldResponse: _TypeAlias = ListHeldResponse  # noqa: Y015
 
-@typing.final
-class HeldPath(google.protobuf.message.Message):
+@_typing.final
+class HeldPath(_message.Message):
     """A path that a member holds."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    OTHER_HOLDERS_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    OTHER_HOLDERS_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    path: builtins.str
+    path: _builtins.str
     """The content's path."""
-    @property
-    def other_holders(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def other_holders(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The other present members that hold it, ordered by name."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        path: builtins.str = ...,
-        other_holders: collections.abc.Iterable[builtins.str] | None = ...,
+        twin_id: _builtins.str = ...,
+        path: _builtins.str = ...,
+        other_holders: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["other_holders", b"other_holders", "path", b"path", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["other_holders", b"other_holders", "path", b"path", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HeldPath = HeldPath
+Global___HeldPath: _TypeAlias = HeldPath  # noqa: Y015

@@ -3,140 +3,116 @@
 isort:skip_file
 Storing and reading detached content."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.content_service_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import content_service_pb2 as _content_service_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class ContentServiceStub:
     """Stores and serves the bytes of private properties and files. A caller checks whatever it receives
     against the commitment in the ledger.
     """
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    StageContent: grpc.StreamStreamMultiCallable[
-        twinledger.v1.content_service_pb2.StageContentRequest,
-        twinledger.v1.content_service_pb2.StageContentResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> ContentServiceAsyncStub: ...
+    StageContent: _grpc.StreamStreamMultiCallable[_content_service_pb2.StageContentRequest, _content_service_pb2.StageContentResponse]
     """Stores content at the node of the author's member and at other holders, before the transaction
     that commits to it is sent. A call for the same content continues where the last one stopped.
     """
-
-    ReadContent: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.content_service_pb2.ReadContentRequest,
-        twinledger.v1.content_service_pb2.ReadContentResponse,
-    ]
+    ReadContent: _grpc.UnaryStreamMultiCallable[_content_service_pb2.ReadContentRequest, _content_service_pb2.ReadContentResponse]
     """Reads one version: its header, then its chunks."""
-
-    ReadHeaders: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.content_service_pb2.ReadHeadersRequest,
-        twinledger.v1.content_service_pb2.ReadHeadersResponse,
-    ]
+    ReadHeaders: _grpc.UnaryUnaryMultiCallable[_content_service_pb2.ReadHeadersRequest, _content_service_pb2.ReadHeadersResponse]
     """Reads the headers of several versions, and the values of those that are private properties."""
-
-    GetContentStatus: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.content_service_pb2.GetContentStatusRequest,
-        twinledger.v1.content_service_pb2.GetContentStatusResponse,
-    ]
+    GetContentStatus: _grpc.UnaryUnaryMultiCallable[_content_service_pb2.GetContentStatusRequest, _content_service_pb2.GetContentStatusResponse]
     """The statement of each member that holds or held a path."""
-
-    ListHeld: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.content_service_pb2.ListHeldRequest,
-        twinledger.v1.content_service_pb2.ListHeldResponse,
-    ]
+    ListHeld: _grpc.UnaryUnaryMultiCallable[_content_service_pb2.ListHeldRequest, _content_service_pb2.ListHeldResponse]
     """Lists the paths that a member holds now, in all twins. For admins and auditors."""
 
-class ContentServiceAsyncStub:
+@_typing.type_check_only
+class ContentServiceAsyncStub(ContentServiceStub):
     """Stores and serves the bytes of private properties and files. A caller checks whatever it receives
     against the commitment in the ledger.
     """
 
-    StageContent: grpc.aio.StreamStreamMultiCallable[
-        twinledger.v1.content_service_pb2.StageContentRequest,
-        twinledger.v1.content_service_pb2.StageContentResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    StageContent: _aio.StreamStreamMultiCallable[_content_service_pb2.StageContentRequest, _content_service_pb2.StageContentResponse]  # type: ignore[assignment]
     """Stores content at the node of the author's member and at other holders, before the transaction
     that commits to it is sent. A call for the same content continues where the last one stopped.
     """
-
-    ReadContent: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.content_service_pb2.ReadContentRequest,
-        twinledger.v1.content_service_pb2.ReadContentResponse,
-    ]
+    ReadContent: _aio.UnaryStreamMultiCallable[_content_service_pb2.ReadContentRequest, _content_service_pb2.ReadContentResponse]  # type: ignore[assignment]
     """Reads one version: its header, then its chunks."""
-
-    ReadHeaders: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.content_service_pb2.ReadHeadersRequest,
-        twinledger.v1.content_service_pb2.ReadHeadersResponse,
-    ]
+    ReadHeaders: _aio.UnaryUnaryMultiCallable[_content_service_pb2.ReadHeadersRequest, _content_service_pb2.ReadHeadersResponse]  # type: ignore[assignment]
     """Reads the headers of several versions, and the values of those that are private properties."""
-
-    GetContentStatus: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.content_service_pb2.GetContentStatusRequest,
-        twinledger.v1.content_service_pb2.GetContentStatusResponse,
-    ]
+    GetContentStatus: _aio.UnaryUnaryMultiCallable[_content_service_pb2.GetContentStatusRequest, _content_service_pb2.GetContentStatusResponse]  # type: ignore[assignment]
     """The statement of each member that holds or held a path."""
-
-    ListHeld: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.content_service_pb2.ListHeldRequest,
-        twinledger.v1.content_service_pb2.ListHeldResponse,
-    ]
+    ListHeld: _aio.UnaryUnaryMultiCallable[_content_service_pb2.ListHeldRequest, _content_service_pb2.ListHeldResponse]  # type: ignore[assignment]
     """Lists the paths that a member holds now, in all twins. For admins and auditors."""
 
-class ContentServiceServicer(metaclass=abc.ABCMeta):
+class ContentServiceServicer(metaclass=_abc_1.ABCMeta):
     """Stores and serves the bytes of private properties and files. A caller checks whatever it receives
     against the commitment in the ledger.
     """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def StageContent(
         self,
-        request_iterator: _MaybeAsyncIterator[twinledger.v1.content_service_pb2.StageContentRequest],
+        request_iterator: _MaybeAsyncIterator[_content_service_pb2.StageContentRequest],
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.content_service_pb2.StageContentResponse], collections.abc.AsyncIterator[twinledger.v1.content_service_pb2.StageContentResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_content_service_pb2.StageContentResponse], _abc.AsyncIterator[_content_service_pb2.StageContentResponse]]:
         """Stores content at the node of the author's member and at other holders, before the transaction
         that commits to it is sent. A call for the same content continues where the last one stopped.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ReadContent(
         self,
-        request: twinledger.v1.content_service_pb2.ReadContentRequest,
+        request: _content_service_pb2.ReadContentRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.content_service_pb2.ReadContentResponse], collections.abc.AsyncIterator[twinledger.v1.content_service_pb2.ReadContentResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_content_service_pb2.ReadContentResponse], _abc.AsyncIterator[_content_service_pb2.ReadContentResponse]]:
         """Reads one version: its header, then its chunks."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ReadHeaders(
         self,
-        request: twinledger.v1.content_service_pb2.ReadHeadersRequest,
+        request: _content_service_pb2.ReadHeadersRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.content_service_pb2.ReadHeadersResponse, collections.abc.Awaitable[twinledger.v1.content_service_pb2.ReadHeadersResponse]]:
+    ) -> _typing.Union[_content_service_pb2.ReadHeadersResponse, _abc.Awaitable[_content_service_pb2.ReadHeadersResponse]]:
         """Reads the headers of several versions, and the values of those that are private properties."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetContentStatus(
         self,
-        request: twinledger.v1.content_service_pb2.GetContentStatusRequest,
+        request: _content_service_pb2.GetContentStatusRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.content_service_pb2.GetContentStatusResponse, collections.abc.Awaitable[twinledger.v1.content_service_pb2.GetContentStatusResponse]]:
+    ) -> _typing.Union[_content_service_pb2.GetContentStatusResponse, _abc.Awaitable[_content_service_pb2.GetContentStatusResponse]]:
         """The statement of each member that holds or held a path."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListHeld(
         self,
-        request: twinledger.v1.content_service_pb2.ListHeldRequest,
+        request: _content_service_pb2.ListHeldRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.content_service_pb2.ListHeldResponse, collections.abc.Awaitable[twinledger.v1.content_service_pb2.ListHeldResponse]]:
+    ) -> _typing.Union[_content_service_pb2.ListHeldResponse, _abc.Awaitable[_content_service_pb2.ListHeldResponse]]:
         """Lists the paths that a member holds now, in all twins. For admins and auditors."""
 
-def add_ContentServiceServicer_to_server(servicer: ContentServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_ContentServiceServicer_to_server(servicer: ContentServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

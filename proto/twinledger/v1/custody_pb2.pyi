@@ -5,104 +5,118 @@ Custody: who has a twin's thing, whoever owns it. All of it needs protocol 3. Se
 and docs/formats/protocol-3-custody.md for the exact conditions.
 """
 
-import builtins
-import google.protobuf.descriptor
-import google.protobuf.message
-import typing
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 10):
+    from typing import TypeAlias as _TypeAlias
+else:
+    from typing_extensions import TypeAlias as _TypeAlias
 
-@typing.final
-class HandOver(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class HandOver(_message.Message):
     """Makes another member a twin's custodian. Needs an admin, delegate or operator of the giver, and one
     of the receiver; so it usually waits in an approval. After a ReportCustody, one of the owner can sign
     in place of the giver. Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    GIVER_FIELD_NUMBER: builtins.int
-    RECEIVER_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    NOTE_FIELD_NUMBER: builtins.int
-    PHOTO_FIELD_NUMBER: builtins.int
-    CONTAINER_FIELD_NUMBER: builtins.int
-    RELATIONSHIP_FIELD_NUMBER: builtins.int
-    PHOTO_VERSION_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    GIVER_FIELD_NUMBER: _builtins.int
+    RECEIVER_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    NOTE_FIELD_NUMBER: _builtins.int
+    PHOTO_FIELD_NUMBER: _builtins.int
+    CONTAINER_FIELD_NUMBER: _builtins.int
+    RELATIONSHIP_FIELD_NUMBER: _builtins.int
+    PHOTO_VERSION_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    giver: builtins.str
+    giver: _builtins.str
     """The member that has it now. If that is another, it fails with NOT_CUSTODIAN."""
-    receiver: builtins.str
+    receiver: _builtins.str
     """The member that takes it."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it changed hands; microseconds since 1970. Absent: the time of the block that executes it."""
-    note: builtins.str
+    note: _builtins.str
     """A note for the record: at most 1,000 bytes."""
-    photo: builtins.str
+    photo: _builtins.str
     """The name of a file of the twin, such as custody/dock-3.jpg. Empty: none."""
-    container: builtins.str
+    container: _builtins.str
     """For a part: the twin with which it goes. That one must have been handed over in the same way
     earlier in the transaction or approval, and must have the relationship to this one.
     """
-    relationship: builtins.str
+    relationship: _builtins.str
     """For a part: the name of that relationship."""
-    photo_version: builtins.int
+    photo_version: _builtins.int
     """The photo's version. If the file has another by now, it fails with BAD_HAND_OVER."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        giver: builtins.str = ...,
-        receiver: builtins.str = ...,
-        observed_at_us: builtins.int | None = ...,
-        note: builtins.str = ...,
-        photo: builtins.str = ...,
-        container: builtins.str = ...,
-        relationship: builtins.str = ...,
-        photo_version: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        giver: _builtins.str = ...,
+        receiver: _builtins.str = ...,
+        observed_at_us: _builtins.int | None = ...,
+        note: _builtins.str = ...,
+        photo: _builtins.str = ...,
+        container: _builtins.str = ...,
+        relationship: _builtins.str = ...,
+        photo_version: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "container", b"container", "giver", b"giver", "note", b"note", "observed_at_us", b"observed_at_us", "photo", b"photo", "photo_version", b"photo_version", "receiver", b"receiver", "relationship", b"relationship", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "container", b"container", "giver", b"giver", "note", b"note", "observed_at_us", b"observed_at_us", "photo", b"photo", "photo_version", b"photo_version", "receiver", b"receiver", "relationship", b"relationship", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___HandOver = HandOver
+Global___HandOver: _TypeAlias = HandOver  # noqa: Y015
 
-@typing.final
-class ReportCustody(google.protobuf.message.Message):
+@_typing.final
+class ReportCustody(_message.Message):
     """The owner's word that the custodian has lost a twin's thing, or does not answer. The custodian stays.
     Needs an admin, delegate or operator of the owner. Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    CUSTODIAN_FIELD_NUMBER: builtins.int
-    LOST_FIELD_NUMBER: builtins.int
-    REASON_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    CUSTODIAN_FIELD_NUMBER: _builtins.int
+    LOST_FIELD_NUMBER: _builtins.int
+    REASON_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    custodian: builtins.str
+    custodian: _builtins.str
     """The member that has it now. If that is another, it fails with NOT_CUSTODIAN."""
-    lost: builtins.bool
+    lost: _builtins.bool
     """True: it is lost. False: the custodian does not answer."""
-    reason: builtins.str
+    reason: _builtins.str
     """Why: 1 to 1,000 bytes."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was noticed; microseconds since 1970. Absent: the time of its block."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        custodian: builtins.str = ...,
-        lost: builtins.bool = ...,
-        reason: builtins.str = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        custodian: _builtins.str = ...,
+        lost: _builtins.bool = ...,
+        reason: _builtins.str = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "custodian", b"custodian", "lost", b"lost", "observed_at_us", b"observed_at_us", "reason", b"reason", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "custodian", b"custodian", "lost", b"lost", "observed_at_us", b"observed_at_us", "reason", b"reason", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___ReportCustody = ReportCustody
+Global___ReportCustody: _TypeAlias = ReportCustody  # noqa: Y015

@@ -3,436 +3,509 @@
 isort:skip_file
 Governance: changes that all members vote on, and a member's changes to its own node."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class Propose(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class Propose(_message.Message):
     """Proposes a change that concerns every member, and approves it for the author's member. The author
     must be an admin. If that approval is already enough, the change takes effect at once.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    GROUND_FIELD_NUMBER: builtins.int
-    REASON_FIELD_NUMBER: builtins.int
-    ADMIT_MEMBER_FIELD_NUMBER: builtins.int
-    REMOVE_MEMBER_FIELD_NUMBER: builtins.int
-    CHANGE_RULES_FIELD_NUMBER: builtins.int
-    CHANGE_PROTOCOL_FIELD_NUMBER: builtins.int
-    GRANT_NAMESPACES_FIELD_NUMBER: builtins.int
-    RELEASE_SIGN_OFFS_FIELD_NUMBER: builtins.int
-    ground: builtins.bytes
+    GROUND_FIELD_NUMBER: _builtins.int
+    REASON_FIELD_NUMBER: _builtins.int
+    ADMIT_MEMBER_FIELD_NUMBER: _builtins.int
+    REMOVE_MEMBER_FIELD_NUMBER: _builtins.int
+    CHANGE_RULES_FIELD_NUMBER: _builtins.int
+    CHANGE_PROTOCOL_FIELD_NUMBER: _builtins.int
+    GRANT_NAMESPACES_FIELD_NUMBER: _builtins.int
+    RELEASE_SIGN_OFFS_FIELD_NUMBER: _builtins.int
+    ground: _builtins.bytes
     """The hash of the state that the plan assumes, 32 bytes: docs/formats, "Proposals". The proposal
     is refused if the ledger's current ground differs.
     """
-    reason: builtins.str
+    reason: _builtins.str
     """Protocol 2. Why, for the voters: at most 1,000 bytes."""
-    @property
-    def admit_member(self) -> global___AdmitMember:
+    @_builtins.property
+    def admit_member(self) -> Global___AdmitMember:
         """Admits a member."""
 
-    @property
-    def remove_member(self) -> global___RemoveMember:
+    @_builtins.property
+    def remove_member(self) -> Global___RemoveMember:
         """Removes a member."""
 
-    @property
-    def change_rules(self) -> global___ChangeRules:
+    @_builtins.property
+    def change_rules(self) -> Global___ChangeRules:
         """Changes rules and limits."""
 
-    @property
-    def change_protocol(self) -> global___ChangeProtocol:
+    @_builtins.property
+    def change_protocol(self) -> Global___ChangeProtocol:
         """Changes the protocol version."""
 
-    @property
-    def grant_namespaces(self) -> global___GrantNamespaces:
+    @_builtins.property
+    def grant_namespaces(self) -> Global___GrantNamespaces:
         """Grants namespaces of models, or takes them back."""
 
-    @property
-    def release_sign_offs(self) -> global___ReleaseSignOffs:
+    @_builtins.property
+    def release_sign_offs(self) -> Global___ReleaseSignOffs:
         """Protocol 3. Lets sign-offs be replaced without a removed member."""
 
     def __init__(
         self,
         *,
-        ground: builtins.bytes = ...,
-        reason: builtins.str = ...,
-        admit_member: global___AdmitMember | None = ...,
-        remove_member: global___RemoveMember | None = ...,
-        change_rules: global___ChangeRules | None = ...,
-        change_protocol: global___ChangeProtocol | None = ...,
-        grant_namespaces: global___GrantNamespaces | None = ...,
-        release_sign_offs: global___ReleaseSignOffs | None = ...,
+        ground: _builtins.bytes = ...,
+        reason: _builtins.str = ...,
+        admit_member: Global___AdmitMember | None = ...,
+        remove_member: Global___RemoveMember | None = ...,
+        change_rules: Global___ChangeRules | None = ...,
+        change_protocol: Global___ChangeProtocol | None = ...,
+        grant_namespaces: Global___GrantNamespaces | None = ...,
+        release_sign_offs: Global___ReleaseSignOffs | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "release_sign_offs", b"release_sign_offs", "remove_member", b"remove_member"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "ground", b"ground", "reason", b"reason", "release_sign_offs", b"release_sign_offs", "remove_member", b"remove_member"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["admit_member", "remove_member", "change_rules", "change_protocol", "grant_namespaces", "release_sign_offs"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "release_sign_offs", b"release_sign_offs", "remove_member", b"remove_member"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "ground", b"ground", "reason", b"reason", "release_sign_offs", b"release_sign_offs", "remove_member", b"remove_member"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_change: _TypeAlias = _typing.Literal["admit_member", "remove_member", "change_rules", "change_protocol", "grant_namespaces", "release_sign_offs"]  # noqa: Y015
+    _WhichOneofArgType_change: _TypeAlias = _typing.Literal["change", b"change"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_change) -> _WhichOneofReturnType_change | None: ...
 
-global___Propose = Propose
+Global___Propose: _TypeAlias = Propose  # noqa: Y015
 
-@typing.final
-class AdmitMember(google.protobuf.message.Message):
+@_typing.final
+class AdmitMember(_message.Message):
     """Admits a member."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    JOIN_FILE_FIELD_NUMBER: builtins.int
-    join_file: builtins.bytes
+    JOIN_FILE_FIELD_NUMBER: _builtins.int
+    join_file: _builtins.bytes
     """The join file, byte for byte: at most 16,384 bytes."""
     def __init__(
         self,
         *,
-        join_file: builtins.bytes = ...,
+        join_file: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["join_file", b"join_file"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["join_file", b"join_file"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AdmitMember = AdmitMember
+Global___AdmitMember: _TypeAlias = AdmitMember  # noqa: Y015
 
-@typing.final
-class RemoveMember(google.protobuf.message.Message):
+@_typing.final
+class RemoveMember(_message.Message):
     """Removes a member with its node and its identities."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBER_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    MEMBER_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """The member's name."""
     def __init__(
         self,
         *,
-        member: builtins.str = ...,
+        member: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["member", b"member"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["member", b"member"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RemoveMember = RemoveMember
+Global___RemoveMember: _TypeAlias = RemoveMember  # noqa: Y015
 
-@typing.final
-class ChangeRules(google.protobuf.message.Message):
+@_typing.final
+class ChangeRules(_message.Message):
     """Changes rules and limits, at least one of them."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RULES_FIELD_NUMBER: builtins.int
-    LIMITS_FIELD_NUMBER: builtins.int
-    @property
-    def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___RuleValue]:
+    RULES_FIELD_NUMBER: _builtins.int
+    LIMITS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def rules(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleValue]:
         """The rules that change, names strictly ascending."""
 
-    @property
-    def limits(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___RuleValue]:
+    @_builtins.property
+    def limits(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleValue]:
         """The limits that change, names strictly ascending; they apply from the next block on."""
 
     def __init__(
         self,
         *,
-        rules: collections.abc.Iterable[global___RuleValue] | None = ...,
-        limits: collections.abc.Iterable[global___RuleValue] | None = ...,
+        rules: _abc.Iterable[Global___RuleValue] | None = ...,
+        limits: _abc.Iterable[Global___RuleValue] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["limits", b"limits", "rules", b"rules"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["limits", b"limits", "rules", b"rules"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ChangeRules = ChangeRules
+Global___ChangeRules: _TypeAlias = ChangeRules  # noqa: Y015
 
-@typing.final
-class RuleValue(google.protobuf.message.Message):
+@_typing.final
+class RuleValue(_message.Message):
     """A rule's or a limit's new value."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Its name: docs/formats, "Genesis"."""
-    value: builtins.int
+    value: _builtins.int
     """Its value."""
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        value: builtins.int = ...,
+        name: _builtins.str = ...,
+        value: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["name", b"name", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RuleValue = RuleValue
+Global___RuleValue: _TypeAlias = RuleValue  # noqa: Y015
 
-@typing.final
-class ChangeProtocol(google.protobuf.message.Message):
+@_typing.final
+class ChangeProtocol(_message.Message):
     """Changes the protocol version. A node that does not know it stops before the height."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    VERSION_FIELD_NUMBER: builtins.int
-    ACTIVATION_HEIGHT_FIELD_NUMBER: builtins.int
-    version: builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    ACTIVATION_HEIGHT_FIELD_NUMBER: _builtins.int
+    version: _builtins.int
     """The version; greater than the one in force."""
-    activation_height: builtins.int
+    activation_height: _builtins.int
     """The height of the first block that uses it; above the block that decides the proposal."""
     def __init__(
         self,
         *,
-        version: builtins.int = ...,
-        activation_height: builtins.int = ...,
+        version: _builtins.int = ...,
+        activation_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["activation_height", b"activation_height", "version", b"version"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["activation_height", b"activation_height", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ChangeProtocol = ChangeProtocol
+Global___ChangeProtocol: _TypeAlias = ChangeProtocol  # noqa: Y015
 
-@typing.final
-class GrantNamespaces(google.protobuf.message.Message):
+@_typing.final
+class GrantNamespaces(_message.Message):
     """Lets one member register models in namespaces, in place of whoever could before."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAMESPACES_FIELD_NUMBER: builtins.int
-    MEMBER_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    NAMESPACES_FIELD_NUMBER: _builtins.int
+    MEMBER_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """The member's name. Empty: their grants are taken back."""
-    @property
-    def namespaces(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def namespaces(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The namespaces, for example dtmi:com:example; 1 to 128, strictly ascending."""
 
     def __init__(
         self,
         *,
-        namespaces: collections.abc.Iterable[builtins.str] | None = ...,
-        member: builtins.str = ...,
+        namespaces: _abc.Iterable[_builtins.str] | None = ...,
+        member: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["member", b"member", "namespaces", b"namespaces"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["member", b"member", "namespaces", b"namespaces"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GrantNamespaces = GrantNamespaces
+Global___GrantNamespaces: _TypeAlias = GrantNamespaces  # noqa: Y015
 
-@typing.final
-class ReleaseSignOffs(google.protobuf.message.Message):
+@_typing.final
+class ReleaseSignOffs(_message.Message):
     """Lets the remaining parties of each sign-off replace or delete it without a removed member."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBER_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    MEMBER_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """The name of the removed member."""
     def __init__(
         self,
         *,
-        member: builtins.str = ...,
+        member: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["member", b"member"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["member", b"member"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReleaseSignOffs = ReleaseSignOffs
+Global___ReleaseSignOffs: _TypeAlias = ReleaseSignOffs  # noqa: Y015
 
-@typing.final
-class Vote(google.protobuf.message.Message):
+@_typing.final
+class Vote(_message.Message):
     """Approves or rejects a proposal for the author's member; once for each member."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PROPOSAL_FIELD_NUMBER: builtins.int
-    PLAN_FIELD_NUMBER: builtins.int
-    APPROVE_FIELD_NUMBER: builtins.int
-    proposal: builtins.int
+    PROPOSAL_FIELD_NUMBER: _builtins.int
+    PLAN_FIELD_NUMBER: _builtins.int
+    APPROVE_FIELD_NUMBER: _builtins.int
+    proposal: _builtins.int
     """The proposal's number."""
-    plan: builtins.bytes
+    plan: _builtins.bytes
     """The hash of the plan that is voted on, 32 bytes: docs/formats, "Proposals"."""
-    approve: builtins.bool
+    approve: _builtins.bool
     """True approves, false rejects."""
     def __init__(
         self,
         *,
-        proposal: builtins.int = ...,
-        plan: builtins.bytes = ...,
-        approve: builtins.bool = ...,
+        proposal: _builtins.int = ...,
+        plan: _builtins.bytes = ...,
+        approve: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["approve", b"approve", "plan", b"plan", "proposal", b"proposal"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approve", b"approve", "plan", b"plan", "proposal", b"proposal"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Vote = Vote
+Global___Vote: _TypeAlias = Vote  # noqa: Y015
 
-@typing.final
-class Withdraw(google.protobuf.message.Message):
+@_typing.final
+class Withdraw(_message.Message):
     """Withdraws a proposal. The author must be an admin of the member that proposed it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PROPOSAL_FIELD_NUMBER: builtins.int
-    proposal: builtins.int
+    PROPOSAL_FIELD_NUMBER: _builtins.int
+    proposal: _builtins.int
     """The proposal's number."""
     def __init__(
         self,
         *,
-        proposal: builtins.int = ...,
+        proposal: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["proposal", b"proposal"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["proposal", b"proposal"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Withdraw = Withdraw
+Global___Withdraw: _TypeAlias = Withdraw  # noqa: Y015
 
-@typing.final
-class UpdateNode(google.protobuf.message.Message):
+@_typing.final
+class UpdateNode(_message.Message):
     """Changes the record of a node of the author's own member. The author must be one of its admins."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NODE_ID_FIELD_NUMBER: builtins.int
-    PEER_ADDRESS_FIELD_NUMBER: builtins.int
-    CLIENT_ADDRESS_FIELD_NUMBER: builtins.int
-    WITNESS_KEY_FIELD_NUMBER: builtins.int
-    LOG_KEY_FIELD_NUMBER: builtins.int
-    ADD_CERTIFICATE_FIELD_NUMBER: builtins.int
-    REMOVE_CERTIFICATE_FIELD_NUMBER: builtins.int
-    ENDORSEMENT_FIELD_NUMBER: builtins.int
-    WITNESS_KEY_PROOF_FIELD_NUMBER: builtins.int
-    LOG_KEY_PROOF_FIELD_NUMBER: builtins.int
-    node_id: builtins.str
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    PEER_ADDRESS_FIELD_NUMBER: _builtins.int
+    CLIENT_ADDRESS_FIELD_NUMBER: _builtins.int
+    WITNESS_KEY_FIELD_NUMBER: _builtins.int
+    LOG_KEY_FIELD_NUMBER: _builtins.int
+    ADD_CERTIFICATE_FIELD_NUMBER: _builtins.int
+    REMOVE_CERTIFICATE_FIELD_NUMBER: _builtins.int
+    ENDORSEMENT_FIELD_NUMBER: _builtins.int
+    WITNESS_KEY_PROOF_FIELD_NUMBER: _builtins.int
+    LOG_KEY_PROOF_FIELD_NUMBER: _builtins.int
+    node_id: _builtins.str
     """The node."""
-    peer_address: builtins.str
+    peer_address: _builtins.str
     """Where other nodes reach it, host:port. Absent: unchanged."""
-    client_address: builtins.str
+    client_address: _builtins.str
     """Where clients reach it, host:port. Absent: unchanged."""
-    witness_key: builtins.bytes
+    witness_key: _builtins.bytes
     """The key it cosigns heads with, 32 bytes. Absent: unchanged."""
-    log_key: builtins.bytes
+    log_key: _builtins.bytes
     """The key that signs the log's own line of a head, 32 bytes. Absent: unchanged."""
-    remove_certificate: builtins.bytes
+    remove_certificate: _builtins.bytes
     """Removes the certificate with this SHA-256, 32 bytes; not the last one. Absent: none."""
-    witness_key_proof: builtins.bytes
+    witness_key_proof: _builtins.bytes
     """The new witness key's own signature, 64 bytes: docs/formats, "Key proof"."""
-    log_key_proof: builtins.bytes
+    log_key_proof: _builtins.bytes
     """The new log key's own signature."""
-    @property
-    def add_certificate(self) -> global___NodeCertificate:
+    @_builtins.property
+    def add_certificate(self) -> Global___NodeCertificate:
         """Adds a certificate; if it is already listed, it gets the new validity."""
 
-    @property
-    def endorsement(self) -> global___Endorsement:
+    @_builtins.property
+    def endorsement(self) -> Global___Endorsement:
         """Lets the new witness key succeed the old one. Required if the node cosigns heads."""
 
     def __init__(
         self,
         *,
-        node_id: builtins.str = ...,
-        peer_address: builtins.str | None = ...,
-        client_address: builtins.str | None = ...,
-        witness_key: builtins.bytes | None = ...,
-        log_key: builtins.bytes | None = ...,
-        add_certificate: global___NodeCertificate | None = ...,
-        remove_certificate: builtins.bytes | None = ...,
-        endorsement: global___Endorsement | None = ...,
-        witness_key_proof: builtins.bytes = ...,
-        log_key_proof: builtins.bytes = ...,
+        node_id: _builtins.str = ...,
+        peer_address: _builtins.str | None = ...,
+        client_address: _builtins.str | None = ...,
+        witness_key: _builtins.bytes | None = ...,
+        log_key: _builtins.bytes | None = ...,
+        add_certificate: Global___NodeCertificate | None = ...,
+        remove_certificate: _builtins.bytes | None = ...,
+        endorsement: Global___Endorsement | None = ...,
+        witness_key_proof: _builtins.bytes = ...,
+        log_key_proof: _builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_client_address", b"_client_address", "_log_key", b"_log_key", "_peer_address", b"_peer_address", "_remove_certificate", b"_remove_certificate", "_witness_key", b"_witness_key", "add_certificate", b"add_certificate", "client_address", b"client_address", "endorsement", b"endorsement", "log_key", b"log_key", "peer_address", b"peer_address", "remove_certificate", b"remove_certificate", "witness_key", b"witness_key"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_client_address", b"_client_address", "_log_key", b"_log_key", "_peer_address", b"_peer_address", "_remove_certificate", b"_remove_certificate", "_witness_key", b"_witness_key", "add_certificate", b"add_certificate", "client_address", b"client_address", "endorsement", b"endorsement", "log_key", b"log_key", "log_key_proof", b"log_key_proof", "node_id", b"node_id", "peer_address", b"peer_address", "remove_certificate", b"remove_certificate", "witness_key", b"witness_key", "witness_key_proof", b"witness_key_proof"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_client_address", b"_client_address"]) -> typing.Literal["client_address"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_log_key", b"_log_key"]) -> typing.Literal["log_key"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_peer_address", b"_peer_address"]) -> typing.Literal["peer_address"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_remove_certificate", b"_remove_certificate"]) -> typing.Literal["remove_certificate"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_witness_key", b"_witness_key"]) -> typing.Literal["witness_key"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_client_address", b"_client_address", "_log_key", b"_log_key", "_peer_address", b"_peer_address", "_remove_certificate", b"_remove_certificate", "_witness_key", b"_witness_key", "add_certificate", b"add_certificate", "client_address", b"client_address", "endorsement", b"endorsement", "log_key", b"log_key", "peer_address", b"peer_address", "remove_certificate", b"remove_certificate", "witness_key", b"witness_key"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_client_address", b"_client_address", "_log_key", b"_log_key", "_peer_address", b"_peer_address", "_remove_certificate", b"_remove_certificate", "_witness_key", b"_witness_key", "add_certificate", b"add_certificate", "client_address", b"client_address", "endorsement", b"endorsement", "log_key", b"log_key", "log_key_proof", b"log_key_proof", "node_id", b"node_id", "peer_address", b"peer_address", "remove_certificate", b"remove_certificate", "witness_key", b"witness_key", "witness_key_proof", b"witness_key_proof"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__client_address: _TypeAlias = _typing.Literal["client_address"]  # noqa: Y015
+    _WhichOneofArgType__client_address: _TypeAlias = _typing.Literal["_client_address", b"_client_address"]  # noqa: Y015
+    _WhichOneofReturnType__log_key: _TypeAlias = _typing.Literal["log_key"]  # noqa: Y015
+    _WhichOneofArgType__log_key: _TypeAlias = _typing.Literal["_log_key", b"_log_key"]  # noqa: Y015
+    _WhichOneofReturnType__peer_address: _TypeAlias = _typing.Literal["peer_address"]  # noqa: Y015
+    _WhichOneofArgType__peer_address: _TypeAlias = _typing.Literal["_peer_address", b"_peer_address"]  # noqa: Y015
+    _WhichOneofReturnType__remove_certificate: _TypeAlias = _typing.Literal["remove_certificate"]  # noqa: Y015
+    _WhichOneofArgType__remove_certificate: _TypeAlias = _typing.Literal["_remove_certificate", b"_remove_certificate"]  # noqa: Y015
+    _WhichOneofReturnType__witness_key: _TypeAlias = _typing.Literal["witness_key"]  # noqa: Y015
+    _WhichOneofArgType__witness_key: _TypeAlias = _typing.Literal["_witness_key", b"_witness_key"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__client_address) -> _WhichOneofReturnType__client_address | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__log_key) -> _WhichOneofReturnType__log_key | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__peer_address) -> _WhichOneofReturnType__peer_address | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__remove_certificate) -> _WhichOneofReturnType__remove_certificate | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__witness_key) -> _WhichOneofReturnType__witness_key | None: ...
 
-global___UpdateNode = UpdateNode
+Global___UpdateNode: _TypeAlias = UpdateNode  # noqa: Y015
 
-@typing.final
-class Endorsement(google.protobuf.message.Message):
+@_typing.final
+class Endorsement(_message.Message):
     """An admin's signature over another key of its member, a witness's or an admin's: docs/formats,
     "Endorsement". It lets a new witness key certify the very block that introduces it, so a lost key
     blocks nothing.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    ADMIN_FIELD_NUMBER: builtins.int
-    SIGNATURE_FIELD_NUMBER: builtins.int
-    admin: builtins.str
+    ADMIN_FIELD_NUMBER: _builtins.int
+    SIGNATURE_FIELD_NUMBER: _builtins.int
+    admin: _builtins.str
     """The admin's name within the member."""
-    signature: builtins.bytes
+    signature: _builtins.bytes
     """The Ed25519 signature, 64 bytes."""
     def __init__(
         self,
         *,
-        admin: builtins.str = ...,
-        signature: builtins.bytes = ...,
+        admin: _builtins.str = ...,
+        signature: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["admin", b"admin", "signature", b"signature"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["admin", b"admin", "signature", b"signature"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Endorsement = Endorsement
+Global___Endorsement: _TypeAlias = Endorsement  # noqa: Y015
 
-@typing.final
-class NodeCertificate(google.protobuf.message.Message):
+@_typing.final
+class NodeCertificate(_message.Message):
     """A certificate in a node's record."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    DER_FIELD_NUMBER: builtins.int
-    VALID_UNTIL_US_FIELD_NUMBER: builtins.int
-    der: builtins.bytes
+    DER_FIELD_NUMBER: _builtins.int
+    VALID_UNTIL_US_FIELD_NUMBER: _builtins.int
+    der: _builtins.bytes
     """X.509, self-signed, ECDSA P-256; at most 2,048 bytes."""
-    valid_until_us: builtins.int
+    valid_until_us: _builtins.int
     """The end of its validity; microseconds since 1970."""
     def __init__(
         self,
         *,
-        der: builtins.bytes = ...,
-        valid_until_us: builtins.int = ...,
+        der: _builtins.bytes = ...,
+        valid_until_us: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["der", b"der", "valid_until_us", b"valid_until_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["der", b"der", "valid_until_us", b"valid_until_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___NodeCertificate = NodeCertificate
+Global___NodeCertificate: _TypeAlias = NodeCertificate  # noqa: Y015
 
-@typing.final
-class ReplaceNode(google.protobuf.message.Message):
+@_typing.final
+class ReplaceNode(_message.Message):
     """Replaces the node of the author's member; the old id can never be used again. Also adds a node to
     a member that has none because it brought none to a recovery.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NODE_ID_FIELD_NUMBER: builtins.int
-    JOIN_FILE_FIELD_NUMBER: builtins.int
-    ENDORSEMENT_FIELD_NUMBER: builtins.int
-    node_id: builtins.str
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    JOIN_FILE_FIELD_NUMBER: _builtins.int
+    ENDORSEMENT_FIELD_NUMBER: _builtins.int
+    node_id: _builtins.str
     """The node to replace. Empty if the join file's member has no node."""
-    join_file: builtins.bytes
+    join_file: _builtins.bytes
     """The new node's join file, byte for byte. It must be of the same member, and all the admins that
     it lists must be current admins.
     """
-    @property
-    def endorsement(self) -> global___Endorsement:
+    @_builtins.property
+    def endorsement(self) -> Global___Endorsement:
         """Lets the new node's witness key succeed the old one's. Required if the old node cosigns heads."""
 
     def __init__(
         self,
         *,
-        node_id: builtins.str = ...,
-        join_file: builtins.bytes = ...,
-        endorsement: global___Endorsement | None = ...,
+        node_id: _builtins.str = ...,
+        join_file: _builtins.bytes = ...,
+        endorsement: Global___Endorsement | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["endorsement", b"endorsement"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["endorsement", b"endorsement", "join_file", b"join_file", "node_id", b"node_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["endorsement", b"endorsement"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["endorsement", b"endorsement", "join_file", b"join_file", "node_id", b"node_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReplaceNode = ReplaceNode
+Global___ReplaceNode: _TypeAlias = ReplaceNode  # noqa: Y015
 
-@typing.final
-class SubmitEvidence(google.protobuf.message.Message):
+@_typing.final
+class SubmitEvidence(_message.Message):
     """Disqualifies a witness key that signed two histories. Any admin or operator may submit it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    EVIDENCE_FIELD_NUMBER: builtins.int
-    evidence: builtins.bytes
+    EVIDENCE_FIELD_NUMBER: _builtins.int
+    evidence: _builtins.bytes
     """Two heads signed by the key, or by the key and its predecessor, and the path that proves them
     inconsistent, byte for byte: docs/formats, "Evidence". At most 4,096 bytes.
     """
     def __init__(
         self,
         *,
-        evidence: builtins.bytes = ...,
+        evidence: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["evidence", b"evidence"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["evidence", b"evidence"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SubmitEvidence = SubmitEvidence
+Global___SubmitEvidence: _TypeAlias = SubmitEvidence  # noqa: Y015

@@ -3,394 +3,447 @@
 isort:skip_file
 Detached content between nodes."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.content_pb2
-import twinledger.v1.content_service_pb2
-import twinledger.v1.peer_service_pb2
-import twinledger.v1.segment_service_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import content_pb2 as _content_pb2
+from twinledger.v1 import content_service_pb2 as _content_service_pb2
+from twinledger.v1 import peer_service_pb2 as _peer_service_pb2
+from twinledger.v1 import segment_service_pb2 as _segment_service_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class OfferContentRequest(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class OfferContentRequest(_message.Message):
     """Offers staged content."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    CONTENT_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    min_height: builtins.int
+    HELLO_FIELD_NUMBER: _builtins.int
+    CONTENT_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    min_height: _builtins.int
     """The height that the caller has executed."""
-    @property
-    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+    @_builtins.property
+    def hello(self) -> _peer_service_pb2.PeerHello:
         """The node that offers."""
 
-    @property
-    def content(self) -> twinledger.v1.content_pb2.StagedContent:
+    @_builtins.property
+    def content(self) -> _content_pb2.StagedContent:
         """The content."""
 
     def __init__(
         self,
         *,
-        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
-        content: twinledger.v1.content_pb2.StagedContent | None = ...,
-        min_height: builtins.int = ...,
+        hello: _peer_service_pb2.PeerHello | None = ...,
+        content: _content_pb2.StagedContent | None = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["content", b"content", "hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["content", b"content", "hello", b"hello", "min_height", b"min_height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["content", b"content", "hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["content", b"content", "hello", b"hello", "min_height", b"min_height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___OfferContentRequest = OfferContentRequest
+Global___OfferContentRequest: _TypeAlias = OfferContentRequest  # noqa: Y015
 
-@typing.final
-class OfferContentResponse(google.protobuf.message.Message):
+@_typing.final
+class OfferContentResponse(_message.Message):
     """The progress of fetching, at least every few seconds."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHUNKS_FIELD_NUMBER: builtins.int
-    chunks: builtins.int
+    CHUNKS_FIELD_NUMBER: _builtins.int
+    chunks: _builtins.int
     """The number of chunks that the called node has."""
     def __init__(
         self,
         *,
-        chunks: builtins.int = ...,
+        chunks: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["chunks", b"chunks"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunks", b"chunks"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___OfferContentResponse = OfferContentResponse
+Global___OfferContentResponse: _TypeAlias = OfferContentResponse  # noqa: Y015
 
-@typing.final
-class FetchContentRequest(google.protobuf.message.Message):
+@_typing.final
+class FetchContentRequest(_message.Message):
     """Asks for content."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    READ_FIELD_NUMBER: builtins.int
-    @property
-    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+    HELLO_FIELD_NUMBER: _builtins.int
+    READ_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def hello(self) -> _peer_service_pb2.PeerHello:
         """The node that asks."""
 
-    @property
-    def read(self) -> twinledger.v1.content_service_pb2.ReadContentRequest:
+    @_builtins.property
+    def read(self) -> _content_service_pb2.ReadContentRequest:
         """The version, the first chunk, and the height that the caller has executed."""
 
     def __init__(
         self,
         *,
-        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
-        read: twinledger.v1.content_service_pb2.ReadContentRequest | None = ...,
+        hello: _peer_service_pb2.PeerHello | None = ...,
+        read: _content_service_pb2.ReadContentRequest | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello", "read", b"read"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["hello", b"hello", "read", b"read"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello", "read", b"read"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello", "read", b"read"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FetchContentRequest = FetchContentRequest
+Global___FetchContentRequest: _TypeAlias = FetchContentRequest  # noqa: Y015
 
-@typing.final
-class FetchContentResponse(google.protobuf.message.Message):
+@_typing.final
+class FetchContentResponse(_message.Message):
     """A part of content."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEADER_FIELD_NUMBER: builtins.int
-    CHUNK_FIELD_NUMBER: builtins.int
-    header: builtins.bytes
+    HEADER_FIELD_NUMBER: _builtins.int
+    CHUNK_FIELD_NUMBER: _builtins.int
+    header: _builtins.bytes
     """The header."""
-    chunk: builtins.bytes
+    chunk: _builtins.bytes
     """A chunk, in order from the first one asked for."""
     def __init__(
         self,
         *,
-        header: builtins.bytes = ...,
-        chunk: builtins.bytes = ...,
+        header: _builtins.bytes = ...,
+        chunk: _builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["chunk", b"chunk", "header", b"header", "part", b"part"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["chunk", b"chunk", "header", b"header", "part", b"part"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["header", "chunk"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "header", b"header", "part", b"part"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "header", b"header", "part", b"part"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_part: _TypeAlias = _typing.Literal["header", "chunk"]  # noqa: Y015
+    _WhichOneofArgType_part: _TypeAlias = _typing.Literal["part", b"part"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_part) -> _WhichOneofReturnType_part | None: ...
 
-global___FetchContentResponse = FetchContentResponse
+Global___FetchContentResponse: _TypeAlias = FetchContentResponse  # noqa: Y015
 
-@typing.final
-class GetStatementRequest(google.protobuf.message.Message):
+@_typing.final
+class GetStatementRequest(_message.Message):
     """Asks for a statement."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    ABOUT_FIELD_NUMBER: builtins.int
-    @property
-    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+    HELLO_FIELD_NUMBER: _builtins.int
+    ABOUT_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def hello(self) -> _peer_service_pb2.PeerHello:
         """The node that asks."""
 
-    @property
-    def about(self) -> twinledger.v1.content_service_pb2.GetContentStatusRequest:
+    @_builtins.property
+    def about(self) -> _content_service_pb2.GetContentStatusRequest:
         """The twin, the path, and the height that the caller has executed."""
 
     def __init__(
         self,
         *,
-        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
-        about: twinledger.v1.content_service_pb2.GetContentStatusRequest | None = ...,
+        hello: _peer_service_pb2.PeerHello | None = ...,
+        about: _content_service_pb2.GetContentStatusRequest | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["about", b"about", "hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["about", b"about", "hello", b"hello"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "hello", b"hello"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetStatementRequest = GetStatementRequest
+Global___GetStatementRequest: _TypeAlias = GetStatementRequest  # noqa: Y015
 
-@typing.final
-class GetStatementResponse(google.protobuf.message.Message):
+@_typing.final
+class GetStatementResponse(_message.Message):
     """A statement."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    STATEMENT_FIELD_NUMBER: builtins.int
-    @property
-    def statement(self) -> twinledger.v1.content_pb2.HolderStatement:
+    STATEMENT_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def statement(self) -> _content_pb2.HolderStatement:
         """The called node's own."""
 
     def __init__(
         self,
         *,
-        statement: twinledger.v1.content_pb2.HolderStatement | None = ...,
+        statement: _content_pb2.HolderStatement | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["statement", b"statement"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["statement", b"statement"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["statement", b"statement"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["statement", b"statement"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetStatementResponse = GetStatementResponse
+Global___GetStatementResponse: _TypeAlias = GetStatementResponse  # noqa: Y015
 
-@typing.final
-class OfferSegmentRequest(google.protobuf.message.Message):
+@_typing.final
+class OfferSegmentRequest(_message.Message):
     """Offers a staged segment or seal."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    STAGED_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    min_height: builtins.int
+    HELLO_FIELD_NUMBER: _builtins.int
+    STAGED_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    min_height: _builtins.int
     """The height that the caller has executed."""
-    @property
-    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+    @_builtins.property
+    def hello(self) -> _peer_service_pb2.PeerHello:
         """The node that offers."""
 
-    @property
-    def staged(self) -> twinledger.v1.segment_service_pb2.StagedSegment:
+    @_builtins.property
+    def staged(self) -> _segment_service_pb2.StagedSegment:
         """The file."""
 
     def __init__(
         self,
         *,
-        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
-        staged: twinledger.v1.segment_service_pb2.StagedSegment | None = ...,
-        min_height: builtins.int = ...,
+        hello: _peer_service_pb2.PeerHello | None = ...,
+        staged: _segment_service_pb2.StagedSegment | None = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello", "staged", b"staged"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["hello", b"hello", "min_height", b"min_height", "staged", b"staged"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello", "staged", b"staged"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello", "min_height", b"min_height", "staged", b"staged"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___OfferSegmentRequest = OfferSegmentRequest
+Global___OfferSegmentRequest: _TypeAlias = OfferSegmentRequest  # noqa: Y015
 
-@typing.final
-class OfferSegmentResponse(google.protobuf.message.Message):
+@_typing.final
+class OfferSegmentResponse(_message.Message):
     """The progress of fetching, at least every few seconds."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHUNKS_FIELD_NUMBER: builtins.int
-    chunks: builtins.int
+    CHUNKS_FIELD_NUMBER: _builtins.int
+    chunks: _builtins.int
     """The number of chunks that the called node has."""
     def __init__(
         self,
         *,
-        chunks: builtins.int = ...,
+        chunks: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["chunks", b"chunks"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunks", b"chunks"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___OfferSegmentResponse = OfferSegmentResponse
+Global___OfferSegmentResponse: _TypeAlias = OfferSegmentResponse  # noqa: Y015
 
-@typing.final
-class FetchSegmentRequest(google.protobuf.message.Message):
+@_typing.final
+class FetchSegmentRequest(_message.Message):
     """Asks for a segment or a seal."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    AUTHOR_FIELD_NUMBER: builtins.int
-    ROOT_FIELD_NUMBER: builtins.int
-    FILE_FIELD_NUMBER: builtins.int
-    SEAL_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    HELLO_FIELD_NUMBER: _builtins.int
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    AUTHOR_FIELD_NUMBER: _builtins.int
+    ROOT_FIELD_NUMBER: _builtins.int
+    FILE_FIELD_NUMBER: _builtins.int
+    SEAL_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    day: builtins.int
+    day: _builtins.int
     """The day, counted from 1970."""
-    author: builtins.str
+    author: _builtins.str
     """The file's first author."""
-    root: builtins.bytes
+    root: _builtins.bytes
     """Its root."""
-    file: builtins.bytes
+    file: _builtins.bytes
     """Its SHA-256, as its author packed it."""
-    seal: builtins.bool
+    seal: _builtins.bool
     """Whether it is a seal."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """The height that the caller has executed."""
-    @property
-    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+    @_builtins.property
+    def hello(self) -> _peer_service_pb2.PeerHello:
         """The node that asks."""
 
     def __init__(
         self,
         *,
-        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        author: builtins.str = ...,
-        root: builtins.bytes = ...,
-        file: builtins.bytes = ...,
-        seal: builtins.bool = ...,
-        min_height: builtins.int = ...,
+        hello: _peer_service_pb2.PeerHello | None = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        author: _builtins.str = ...,
+        root: _builtins.bytes = ...,
+        file: _builtins.bytes = ...,
+        seal: _builtins.bool = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["author", b"author", "collection", b"collection", "day", b"day", "file", b"file", "hello", b"hello", "min_height", b"min_height", "root", b"root", "seal", b"seal"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["author", b"author", "collection", b"collection", "day", b"day", "file", b"file", "hello", b"hello", "min_height", b"min_height", "root", b"root", "seal", b"seal"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FetchSegmentRequest = FetchSegmentRequest
+Global___FetchSegmentRequest: _TypeAlias = FetchSegmentRequest  # noqa: Y015
 
-@typing.final
-class FetchSegmentResponse(google.protobuf.message.Message):
+@_typing.final
+class FetchSegmentResponse(_message.Message):
     """A part of a file."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHUNK_FIELD_NUMBER: builtins.int
-    chunk: builtins.bytes
+    CHUNK_FIELD_NUMBER: _builtins.int
+    chunk: _builtins.bytes
     """Nothing in the first message; then the next 1 MiB, or the end. A seal may have shorter ones."""
     def __init__(
         self,
         *,
-        chunk: builtins.bytes = ...,
+        chunk: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["chunk", b"chunk"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FetchSegmentResponse = FetchSegmentResponse
+Global___FetchSegmentResponse: _TypeAlias = FetchSegmentResponse  # noqa: Y015
 
-@typing.final
-class FetchEntriesRequest(google.protobuf.message.Message):
+@_typing.final
+class FetchEntriesRequest(_message.Message):
     """Asks for some entries of a day's segments."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    LAST_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    COUNT_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    HELLO_FIELD_NUMBER: _builtins.int
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    LAST_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    day: builtins.int
+    day: _builtins.int
     """The day, counted from 1970."""
-    last: builtins.int
+    last: _builtins.int
     """The number of the last one."""
-    height: builtins.int
+    height: _builtins.int
     """The height from which to search blocks backwards for it."""
-    count: builtins.int
+    count: _builtins.int
     """How many are wanted."""
-    @property
-    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+    @_builtins.property
+    def hello(self) -> _peer_service_pb2.PeerHello:
         """The node that asks."""
 
     def __init__(
         self,
         *,
-        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        last: builtins.int = ...,
-        height: builtins.int = ...,
-        count: builtins.int = ...,
+        hello: _peer_service_pb2.PeerHello | None = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        last: _builtins.int = ...,
+        height: _builtins.int = ...,
+        count: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["collection", b"collection", "count", b"count", "day", b"day", "height", b"height", "hello", b"hello", "last", b"last"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["collection", b"collection", "count", b"count", "day", b"day", "height", b"height", "hello", b"hello", "last", b"last"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FetchEntriesRequest = FetchEntriesRequest
+Global___FetchEntriesRequest: _TypeAlias = FetchEntriesRequest  # noqa: Y015
 
-@typing.final
-class FetchEntriesResponse(google.protobuf.message.Message):
+@_typing.final
+class FetchEntriesResponse(_message.Message):
     """Entries, perhaps more or fewer than were wanted."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    ENTRIES_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The height for the next request."""
-    @property
-    def entries(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def entries(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """In order, up to the last one that was asked for. None if 256 blocks had none."""
 
     def __init__(
         self,
         *,
-        entries: collections.abc.Iterable[builtins.bytes] | None = ...,
-        height: builtins.int = ...,
+        entries: _abc.Iterable[_builtins.bytes] | None = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["entries", b"entries", "height", b"height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "height", b"height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FetchEntriesResponse = FetchEntriesResponse
+Global___FetchEntriesResponse: _TypeAlias = FetchEntriesResponse  # noqa: Y015
 
-@typing.final
-class GetCollectionStatementRequest(google.protobuf.message.Message):
+@_typing.final
+class GetCollectionStatementRequest(_message.Message):
     """Asks for a statement about a collection."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    COLLECTION_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    HELLO_FIELD_NUMBER: _builtins.int
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """The height that the caller has executed."""
-    @property
-    def hello(self) -> twinledger.v1.peer_service_pb2.PeerHello:
+    @_builtins.property
+    def hello(self) -> _peer_service_pb2.PeerHello:
         """The node that asks."""
 
     def __init__(
         self,
         *,
-        hello: twinledger.v1.peer_service_pb2.PeerHello | None = ...,
-        collection: builtins.str = ...,
-        min_height: builtins.int = ...,
+        hello: _peer_service_pb2.PeerHello | None = ...,
+        collection: _builtins.str = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["collection", b"collection", "hello", b"hello", "min_height", b"min_height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["collection", b"collection", "hello", b"hello", "min_height", b"min_height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetCollectionStatementRequest = GetCollectionStatementRequest
+Global___GetCollectionStatementRequest: _TypeAlias = GetCollectionStatementRequest  # noqa: Y015
 
-@typing.final
-class GetCollectionStatementResponse(google.protobuf.message.Message):
+@_typing.final
+class GetCollectionStatementResponse(_message.Message):
     """A statement about a collection."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    STATEMENT_FIELD_NUMBER: builtins.int
-    @property
-    def statement(self) -> twinledger.v1.content_pb2.HolderStatement:
+    STATEMENT_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def statement(self) -> _content_pb2.HolderStatement:
         """The called node's own."""
 
     def __init__(
         self,
         *,
-        statement: twinledger.v1.content_pb2.HolderStatement | None = ...,
+        statement: _content_pb2.HolderStatement | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["statement", b"statement"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["statement", b"statement"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["statement", b"statement"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["statement", b"statement"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetCollectionStatementResponse = GetCollectionStatementResponse
+Global___GetCollectionStatementResponse: _TypeAlias = GetCollectionStatementResponse  # noqa: Y015

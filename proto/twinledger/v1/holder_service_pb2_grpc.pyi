@@ -3,180 +3,140 @@
 isort:skip_file
 Detached content between nodes."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.holder_service_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import holder_service_pb2 as _holder_service_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class HolderServiceStub:
     """Carries content between its holders. It is served on the peer port with the same pinned
     certificates as consensus, but over connections of its own, so that no vote waits behind a file.
     """
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    OfferContent: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.holder_service_pb2.OfferContentRequest,
-        twinledger.v1.holder_service_pb2.OfferContentResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> HolderServiceAsyncStub: ...
+    OfferContent: _grpc.UnaryStreamMultiCallable[_holder_service_pb2.OfferContentRequest, _holder_service_pb2.OfferContentResponse]
     """Asks the called node to fetch staged content from the caller, the node of its author's member.
     The stream ends without an error once the called node has all of it on disk.
     """
-
-    FetchContent: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.holder_service_pb2.FetchContentRequest,
-        twinledger.v1.holder_service_pb2.FetchContentResponse,
-    ]
+    FetchContent: _grpc.UnaryStreamMultiCallable[_holder_service_pb2.FetchContentRequest, _holder_service_pb2.FetchContentResponse]
     """Reads one version that the calling node's member may hold: its header, then its chunks."""
-
-    GetStatement: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.holder_service_pb2.GetStatementRequest,
-        twinledger.v1.holder_service_pb2.GetStatementResponse,
-    ]
+    GetStatement: _grpc.UnaryUnaryMultiCallable[_holder_service_pb2.GetStatementRequest, _holder_service_pb2.GetStatementResponse]
     """The called node's signed statement about a path."""
-
-    OfferSegment: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.holder_service_pb2.OfferSegmentRequest,
-        twinledger.v1.holder_service_pb2.OfferSegmentResponse,
-    ]
+    OfferSegment: _grpc.UnaryStreamMultiCallable[_holder_service_pb2.OfferSegmentRequest, _holder_service_pb2.OfferSegmentResponse]
     """Like OfferContent, for a segment or a seal that is staged at the caller."""
-
-    FetchSegment: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.holder_service_pb2.FetchSegmentRequest,
-        twinledger.v1.holder_service_pb2.FetchSegmentResponse,
-    ]
+    FetchSegment: _grpc.UnaryStreamMultiCallable[_holder_service_pb2.FetchSegmentRequest, _holder_service_pb2.FetchSegmentResponse]
     """Reads a segment or a seal, without the bindings that the calling node's member has lost."""
-
-    FetchEntries: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.holder_service_pb2.FetchEntriesRequest,
-        twinledger.v1.holder_service_pb2.FetchEntriesResponse,
-    ]
+    FetchEntries: _grpc.UnaryUnaryMultiCallable[_holder_service_pb2.FetchEntriesRequest, _holder_service_pb2.FetchEntriesResponse]
     """Reads entries of a day's segments. A node that does not hold them answers from its blocks."""
-
-    GetCollectionStatement: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.holder_service_pb2.GetCollectionStatementRequest,
-        twinledger.v1.holder_service_pb2.GetCollectionStatementResponse,
-    ]
+    GetCollectionStatement: _grpc.UnaryUnaryMultiCallable[_holder_service_pb2.GetCollectionStatementRequest, _holder_service_pb2.GetCollectionStatementResponse]
     """The called node's signed statement about a collection."""
 
-class HolderServiceAsyncStub:
+@_typing.type_check_only
+class HolderServiceAsyncStub(HolderServiceStub):
     """Carries content between its holders. It is served on the peer port with the same pinned
     certificates as consensus, but over connections of its own, so that no vote waits behind a file.
     """
 
-    OfferContent: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.holder_service_pb2.OfferContentRequest,
-        twinledger.v1.holder_service_pb2.OfferContentResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    OfferContent: _aio.UnaryStreamMultiCallable[_holder_service_pb2.OfferContentRequest, _holder_service_pb2.OfferContentResponse]  # type: ignore[assignment]
     """Asks the called node to fetch staged content from the caller, the node of its author's member.
     The stream ends without an error once the called node has all of it on disk.
     """
-
-    FetchContent: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.holder_service_pb2.FetchContentRequest,
-        twinledger.v1.holder_service_pb2.FetchContentResponse,
-    ]
+    FetchContent: _aio.UnaryStreamMultiCallable[_holder_service_pb2.FetchContentRequest, _holder_service_pb2.FetchContentResponse]  # type: ignore[assignment]
     """Reads one version that the calling node's member may hold: its header, then its chunks."""
-
-    GetStatement: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.holder_service_pb2.GetStatementRequest,
-        twinledger.v1.holder_service_pb2.GetStatementResponse,
-    ]
+    GetStatement: _aio.UnaryUnaryMultiCallable[_holder_service_pb2.GetStatementRequest, _holder_service_pb2.GetStatementResponse]  # type: ignore[assignment]
     """The called node's signed statement about a path."""
-
-    OfferSegment: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.holder_service_pb2.OfferSegmentRequest,
-        twinledger.v1.holder_service_pb2.OfferSegmentResponse,
-    ]
+    OfferSegment: _aio.UnaryStreamMultiCallable[_holder_service_pb2.OfferSegmentRequest, _holder_service_pb2.OfferSegmentResponse]  # type: ignore[assignment]
     """Like OfferContent, for a segment or a seal that is staged at the caller."""
-
-    FetchSegment: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.holder_service_pb2.FetchSegmentRequest,
-        twinledger.v1.holder_service_pb2.FetchSegmentResponse,
-    ]
+    FetchSegment: _aio.UnaryStreamMultiCallable[_holder_service_pb2.FetchSegmentRequest, _holder_service_pb2.FetchSegmentResponse]  # type: ignore[assignment]
     """Reads a segment or a seal, without the bindings that the calling node's member has lost."""
-
-    FetchEntries: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.holder_service_pb2.FetchEntriesRequest,
-        twinledger.v1.holder_service_pb2.FetchEntriesResponse,
-    ]
+    FetchEntries: _aio.UnaryUnaryMultiCallable[_holder_service_pb2.FetchEntriesRequest, _holder_service_pb2.FetchEntriesResponse]  # type: ignore[assignment]
     """Reads entries of a day's segments. A node that does not hold them answers from its blocks."""
-
-    GetCollectionStatement: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.holder_service_pb2.GetCollectionStatementRequest,
-        twinledger.v1.holder_service_pb2.GetCollectionStatementResponse,
-    ]
+    GetCollectionStatement: _aio.UnaryUnaryMultiCallable[_holder_service_pb2.GetCollectionStatementRequest, _holder_service_pb2.GetCollectionStatementResponse]  # type: ignore[assignment]
     """The called node's signed statement about a collection."""
 
-class HolderServiceServicer(metaclass=abc.ABCMeta):
+class HolderServiceServicer(metaclass=_abc_1.ABCMeta):
     """Carries content between its holders. It is served on the peer port with the same pinned
     certificates as consensus, but over connections of its own, so that no vote waits behind a file.
     """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def OfferContent(
         self,
-        request: twinledger.v1.holder_service_pb2.OfferContentRequest,
+        request: _holder_service_pb2.OfferContentRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.holder_service_pb2.OfferContentResponse], collections.abc.AsyncIterator[twinledger.v1.holder_service_pb2.OfferContentResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_holder_service_pb2.OfferContentResponse], _abc.AsyncIterator[_holder_service_pb2.OfferContentResponse]]:
         """Asks the called node to fetch staged content from the caller, the node of its author's member.
         The stream ends without an error once the called node has all of it on disk.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def FetchContent(
         self,
-        request: twinledger.v1.holder_service_pb2.FetchContentRequest,
+        request: _holder_service_pb2.FetchContentRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.holder_service_pb2.FetchContentResponse], collections.abc.AsyncIterator[twinledger.v1.holder_service_pb2.FetchContentResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_holder_service_pb2.FetchContentResponse], _abc.AsyncIterator[_holder_service_pb2.FetchContentResponse]]:
         """Reads one version that the calling node's member may hold: its header, then its chunks."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetStatement(
         self,
-        request: twinledger.v1.holder_service_pb2.GetStatementRequest,
+        request: _holder_service_pb2.GetStatementRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.holder_service_pb2.GetStatementResponse, collections.abc.Awaitable[twinledger.v1.holder_service_pb2.GetStatementResponse]]:
+    ) -> _typing.Union[_holder_service_pb2.GetStatementResponse, _abc.Awaitable[_holder_service_pb2.GetStatementResponse]]:
         """The called node's signed statement about a path."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def OfferSegment(
         self,
-        request: twinledger.v1.holder_service_pb2.OfferSegmentRequest,
+        request: _holder_service_pb2.OfferSegmentRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.holder_service_pb2.OfferSegmentResponse], collections.abc.AsyncIterator[twinledger.v1.holder_service_pb2.OfferSegmentResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_holder_service_pb2.OfferSegmentResponse], _abc.AsyncIterator[_holder_service_pb2.OfferSegmentResponse]]:
         """Like OfferContent, for a segment or a seal that is staged at the caller."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def FetchSegment(
         self,
-        request: twinledger.v1.holder_service_pb2.FetchSegmentRequest,
+        request: _holder_service_pb2.FetchSegmentRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.holder_service_pb2.FetchSegmentResponse], collections.abc.AsyncIterator[twinledger.v1.holder_service_pb2.FetchSegmentResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_holder_service_pb2.FetchSegmentResponse], _abc.AsyncIterator[_holder_service_pb2.FetchSegmentResponse]]:
         """Reads a segment or a seal, without the bindings that the calling node's member has lost."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def FetchEntries(
         self,
-        request: twinledger.v1.holder_service_pb2.FetchEntriesRequest,
+        request: _holder_service_pb2.FetchEntriesRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.holder_service_pb2.FetchEntriesResponse, collections.abc.Awaitable[twinledger.v1.holder_service_pb2.FetchEntriesResponse]]:
+    ) -> _typing.Union[_holder_service_pb2.FetchEntriesResponse, _abc.Awaitable[_holder_service_pb2.FetchEntriesResponse]]:
         """Reads entries of a day's segments. A node that does not hold them answers from its blocks."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetCollectionStatement(
         self,
-        request: twinledger.v1.holder_service_pb2.GetCollectionStatementRequest,
+        request: _holder_service_pb2.GetCollectionStatementRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.holder_service_pb2.GetCollectionStatementResponse, collections.abc.Awaitable[twinledger.v1.holder_service_pb2.GetCollectionStatementResponse]]:
+    ) -> _typing.Union[_holder_service_pb2.GetCollectionStatementResponse, _abc.Awaitable[_holder_service_pb2.GetCollectionStatementResponse]]:
         """The called node's signed statement about a collection."""
 
-def add_HolderServiceServicer_to_server(servicer: HolderServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_HolderServiceServicer_to_server(servicer: HolderServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -3,30 +3,30 @@
 isort:skip_file
 Submitting transactions and reading the chain."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.internal.enum_type_wrapper
-import google.protobuf.message
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from twinledger.v1 import block_pb2 as _block_pb2
+from twinledger.v1 import twin_service_pb2 as _twin_service_pb2
+import builtins as _builtins
 import sys
-import twinledger.v1.block_pb2
-import twinledger.v1.twin_service_pb2
-import typing
+import typing as _typing
 
-if sys.version_info >= (3, 10):
-    import typing as typing_extensions
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
 else:
-    import typing_extensions
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+DESCRIPTOR: _descriptor.FileDescriptor
 
 class _WaitFor:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _WaitForEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_WaitFor.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _WaitForEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_WaitFor.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     WAIT_FOR_UNSPECIFIED: _WaitFor.ValueType  # 0
     """The same as COMMITTED."""
     WAIT_FOR_NONE: _WaitFor.ValueType  # 1
@@ -47,14 +47,14 @@ WAIT_FOR_COMMITTED: WaitFor.ValueType  # 2
 """Returns when the transaction is in an executed block."""
 WAIT_FOR_CERTIFIED: WaitFor.ValueType  # 3
 """Returns when a quorum of the members has signed a head above the transaction's block."""
-global___WaitFor = WaitFor
+Global___WaitFor: _TypeAlias = WaitFor  # noqa: Y015
 
 class _Stage:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _StageEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Stage.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _StageEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Stage.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     STAGE_UNSPECIFIED: _Stage.ValueType  # 0
     """Never sent."""
     STAGE_UNKNOWN: _Stage.ValueType  # 1
@@ -89,76 +89,83 @@ STAGE_EXPIRED: Stage.ValueType  # 5
 """It will provably never have an effect: block time has passed its expiry."""
 STAGE_CERTIFIED: Stage.ValueType  # 6
 """COMMITTED, under a head that a quorum of the members signed: it can never be undone."""
-global___Stage = Stage
+Global___Stage: _TypeAlias = Stage  # noqa: Y015
 
-@typing.final
-class TransactionStatus(google.protobuf.message.Message):
+@_typing.final
+class TransactionStatus(_message.Message):
     """The status of a transaction."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TRANSACTION_ID_FIELD_NUMBER: builtins.int
-    STAGE_FIELD_NUMBER: builtins.int
-    RECEIPT_FIELD_NUMBER: builtins.int
-    transaction_id: builtins.bytes
+    TRANSACTION_ID_FIELD_NUMBER: _builtins.int
+    STAGE_FIELD_NUMBER: _builtins.int
+    RECEIPT_FIELD_NUMBER: _builtins.int
+    transaction_id: _builtins.bytes
     """Its id, 32 bytes."""
-    stage: global___Stage.ValueType
+    stage: Global___Stage.ValueType
     """Its stage."""
-    @property
-    def receipt(self) -> twinledger.v1.block_pb2.Receipt:
+    @_builtins.property
+    def receipt(self) -> _block_pb2.Receipt:
         """Present when COMMITTED, CERTIFIED or REJECTED."""
 
     def __init__(
         self,
         *,
-        transaction_id: builtins.bytes = ...,
-        stage: global___Stage.ValueType = ...,
-        receipt: twinledger.v1.block_pb2.Receipt | None = ...,
+        transaction_id: _builtins.bytes = ...,
+        stage: Global___Stage.ValueType = ...,
+        receipt: _block_pb2.Receipt | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["receipt", b"receipt"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["receipt", b"receipt", "stage", b"stage", "transaction_id", b"transaction_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["receipt", b"receipt"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["receipt", b"receipt", "stage", b"stage", "transaction_id", b"transaction_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TransactionStatus = TransactionStatus
+Global___TransactionStatus: _TypeAlias = TransactionStatus  # noqa: Y015
 
-@typing.final
-class Error(google.protobuf.message.Message):
+@_typing.final
+class Error(_message.Message):
     """An error inside a message that carries many results. The same fields travel in the details of a
     gRPC error.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    @typing.final
-    class FieldsEntry(google.protobuf.message.Message):
-        DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    @_typing.final
+    class FieldsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
 
-        KEY_FIELD_NUMBER: builtins.int
-        VALUE_FIELD_NUMBER: builtins.int
-        key: builtins.str
-        value: builtins.str
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
         def __init__(
             self,
             *,
-            key: builtins.str = ...,
-            value: builtins.str = ...,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
         ) -> None: ...
-        def ClearField(self, field_name: typing.Literal["key", b"key", "value", b"value"]) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-    CODE_FIELD_NUMBER: builtins.int
-    MESSAGE_FIELD_NUMBER: builtins.int
-    NEXT_STEP_FIELD_NUMBER: builtins.int
-    RETRY_AFTER_US_FIELD_NUMBER: builtins.int
-    FIELDS_FIELD_NUMBER: builtins.int
-    code: builtins.str
+    CODE_FIELD_NUMBER: _builtins.int
+    MESSAGE_FIELD_NUMBER: _builtins.int
+    NEXT_STEP_FIELD_NUMBER: _builtins.int
+    RETRY_AFTER_US_FIELD_NUMBER: _builtins.int
+    FIELDS_FIELD_NUMBER: _builtins.int
+    code: _builtins.str
     """The stable code, for example VERSION_MISMATCH; see docs/errors."""
-    message: builtins.str
+    message: _builtins.str
     """What happened, for a person."""
-    next_step: builtins.str
+    next_step: _builtins.str
     """What to do next, for a person."""
-    retry_after_us: builtins.int
+    retry_after_us: _builtins.int
     """How long to wait before trying again, microseconds; 0 when waiting does not help."""
-    @property
-    def fields(self) -> google.protobuf.internal.containers.ScalarMap[builtins.str, builtins.str]:
+    @_builtins.property
+    def fields(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """What the message says, for a program: see docs/errors, "Fields". In a gRPC error, each is an entry
         of ErrorInfo.metadata, with "field_" before its name. Nodes of release 1.1.0 and earlier send none.
         """
@@ -166,888 +173,1034 @@ class Error(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        code: builtins.str = ...,
-        message: builtins.str = ...,
-        next_step: builtins.str = ...,
-        retry_after_us: builtins.int = ...,
-        fields: collections.abc.Mapping[builtins.str, builtins.str] | None = ...,
+        code: _builtins.str = ...,
+        message: _builtins.str = ...,
+        next_step: _builtins.str = ...,
+        retry_after_us: _builtins.int = ...,
+        fields: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["code", b"code", "fields", b"fields", "message", b"message", "next_step", b"next_step", "retry_after_us", b"retry_after_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["code", b"code", "fields", b"fields", "message", b"message", "next_step", b"next_step", "retry_after_us", b"retry_after_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Error = Error
+Global___Error: _TypeAlias = Error  # noqa: Y015
 
-@typing.final
-class SubmitResult(google.protobuf.message.Message):
+@_typing.final
+class SubmitResult(_message.Message):
     """The outcome of one of several submissions."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SEQUENCE_FIELD_NUMBER: builtins.int
-    STATUS_FIELD_NUMBER: builtins.int
-    ERROR_FIELD_NUMBER: builtins.int
-    sequence: builtins.int
+    SEQUENCE_FIELD_NUMBER: _builtins.int
+    STATUS_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    sequence: _builtins.int
     """Position among all transactions sent in this call, from 0."""
-    @property
-    def status(self) -> global___TransactionStatus:
+    @_builtins.property
+    def status(self) -> Global___TransactionStatus:
         """The transaction was accepted; this is its status."""
 
-    @property
-    def error(self) -> global___Error:
+    @_builtins.property
+    def error(self) -> Global___Error:
         """The transaction was refused before any block."""
 
     def __init__(
         self,
         *,
-        sequence: builtins.int = ...,
-        status: global___TransactionStatus | None = ...,
-        error: global___Error | None = ...,
+        sequence: _builtins.int = ...,
+        status: Global___TransactionStatus | None = ...,
+        error: Global___Error | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["error", b"error", "result", b"result", "status", b"status"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["error", b"error", "result", b"result", "sequence", b"sequence", "status", b"status"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["result", b"result"]) -> typing.Literal["status", "error"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "result", b"result", "status", b"status"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "result", b"result", "sequence", b"sequence", "status", b"status"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_result: _TypeAlias = _typing.Literal["status", "error"]  # noqa: Y015
+    _WhichOneofArgType_result: _TypeAlias = _typing.Literal["result", b"result"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_result) -> _WhichOneofReturnType_result | None: ...
 
-global___SubmitResult = SubmitResult
+Global___SubmitResult: _TypeAlias = SubmitResult  # noqa: Y015
 
-@typing.final
-class SubmitRequest(google.protobuf.message.Message):
+@_typing.final
+class SubmitRequest(_message.Message):
     """Submits one transaction."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TRANSACTION_FIELD_NUMBER: builtins.int
-    WAIT_FOR_FIELD_NUMBER: builtins.int
-    transaction: builtins.bytes
+    TRANSACTION_FIELD_NUMBER: _builtins.int
+    WAIT_FOR_FIELD_NUMBER: _builtins.int
+    transaction: _builtins.bytes
     """A serialized SignedTransaction."""
-    wait_for: global___WaitFor.ValueType
+    wait_for: Global___WaitFor.ValueType
     """How long to wait; the call's deadline bounds it."""
     def __init__(
         self,
         *,
-        transaction: builtins.bytes = ...,
-        wait_for: global___WaitFor.ValueType = ...,
+        transaction: _builtins.bytes = ...,
+        wait_for: Global___WaitFor.ValueType = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["transaction", b"transaction", "wait_for", b"wait_for"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction", b"transaction", "wait_for", b"wait_for"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SubmitRequest = SubmitRequest
+Global___SubmitRequest: _TypeAlias = SubmitRequest  # noqa: Y015
 
-@typing.final
-class SubmitResponse(google.protobuf.message.Message):
+@_typing.final
+class SubmitResponse(_message.Message):
     """The outcome of a submission."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    STATUS_FIELD_NUMBER: builtins.int
-    @property
-    def status(self) -> global___TransactionStatus:
+    STATUS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def status(self) -> Global___TransactionStatus:
         """The transaction's status."""
 
     def __init__(
         self,
         *,
-        status: global___TransactionStatus | None = ...,
+        status: Global___TransactionStatus | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["status", b"status"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["status", b"status"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["status", b"status"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["status", b"status"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SubmitResponse = SubmitResponse
+Global___SubmitResponse: _TypeAlias = SubmitResponse  # noqa: Y015
 
-@typing.final
-class SubmitStreamRequest(google.protobuf.message.Message):
+@_typing.final
+class SubmitStreamRequest(_message.Message):
     """Some more transactions of a stream."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TRANSACTIONS_FIELD_NUMBER: builtins.int
-    WAIT_FOR_FIELD_NUMBER: builtins.int
-    wait_for: global___WaitFor.ValueType
+    TRANSACTIONS_FIELD_NUMBER: _builtins.int
+    WAIT_FOR_FIELD_NUMBER: _builtins.int
+    wait_for: Global___WaitFor.ValueType
     """How long to wait for these before answering."""
-    @property
-    def transactions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def transactions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Serialized SignedTransactions: 1 to 1,000, and at most 1 MiB together."""
 
     def __init__(
         self,
         *,
-        transactions: collections.abc.Iterable[builtins.bytes] | None = ...,
-        wait_for: global___WaitFor.ValueType = ...,
+        transactions: _abc.Iterable[_builtins.bytes] | None = ...,
+        wait_for: Global___WaitFor.ValueType = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["transactions", b"transactions", "wait_for", b"wait_for"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["transactions", b"transactions", "wait_for", b"wait_for"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SubmitStreamRequest = SubmitStreamRequest
+Global___SubmitStreamRequest: _TypeAlias = SubmitStreamRequest  # noqa: Y015
 
-@typing.final
-class SubmitStreamResponse(google.protobuf.message.Message):
+@_typing.final
+class SubmitStreamResponse(_message.Message):
     """Some results of a stream."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RESULTS_FIELD_NUMBER: builtins.int
-    @property
-    def results(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SubmitResult]:
+    RESULTS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def results(self) -> _containers.RepeatedCompositeFieldContainer[Global___SubmitResult]:
         """The results, each with its sequence number."""
 
     def __init__(
         self,
         *,
-        results: collections.abc.Iterable[global___SubmitResult] | None = ...,
+        results: _abc.Iterable[Global___SubmitResult] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["results", b"results"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["results", b"results"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SubmitStreamResponse = SubmitStreamResponse
+Global___SubmitStreamResponse: _TypeAlias = SubmitStreamResponse  # noqa: Y015
 
-@typing.final
-class SimulateRequest(google.protobuf.message.Message):
+@_typing.final
+class SimulateRequest(_message.Message):
     """Asks what a transaction would do. The caller is its first author."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    OPERATIONS_FIELD_NUMBER: builtins.int
-    CO_AUTHORS_FIELD_NUMBER: builtins.int
-    IS_PUBLIC_FIELD_NUMBER: builtins.int
-    is_public: builtins.bool
+    OPERATIONS_FIELD_NUMBER: _builtins.int
+    CO_AUTHORS_FIELD_NUMBER: _builtins.int
+    IS_PUBLIC_FIELD_NUMBER: _builtins.int
+    is_public: _builtins.bool
     """Whether the transaction would be declared public, as TransactionBody.salt describes."""
-    @property
-    def operations(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def operations(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Its serialized Operations, in order."""
 
-    @property
-    def co_authors(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def co_authors(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Its other authors, member/name each. Only admins and auditors may name any."""
 
     def __init__(
         self,
         *,
-        operations: collections.abc.Iterable[builtins.bytes] | None = ...,
-        co_authors: collections.abc.Iterable[builtins.str] | None = ...,
-        is_public: builtins.bool = ...,
+        operations: _abc.Iterable[_builtins.bytes] | None = ...,
+        co_authors: _abc.Iterable[_builtins.str] | None = ...,
+        is_public: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["co_authors", b"co_authors", "is_public", b"is_public", "operations", b"operations"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["co_authors", b"co_authors", "is_public", b"is_public", "operations", b"operations"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SimulateRequest = SimulateRequest
+Global___SimulateRequest: _TypeAlias = SimulateRequest  # noqa: Y015
 
-@typing.final
-class SimulateResponse(google.protobuf.message.Message):
+@_typing.final
+class SimulateResponse(_message.Message):
     """What a transaction would do as the only one of the next block."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RECEIPT_FIELD_NUMBER: builtins.int
-    BEFORE_FIELD_NUMBER: builtins.int
-    AFTER_FIELD_NUMBER: builtins.int
-    @property
-    def receipt(self) -> twinledger.v1.block_pb2.Receipt:
+    RECEIPT_FIELD_NUMBER: _builtins.int
+    BEFORE_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def receipt(self) -> _block_pb2.Receipt:
         """Its receipt. The transaction's id is made up, and so are the hashes and origins that contain it."""
 
-    @property
-    def before(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.twin_service_pb2.Twin]:
+    @_builtins.property
+    def before(self) -> _containers.RepeatedCompositeFieldContainer[_twin_service_pb2.Twin]:
         """The twins that it would update, as they are now, in the order of their ids."""
 
-    @property
-    def after(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.twin_service_pb2.Twin]:
+    @_builtins.property
+    def after(self) -> _containers.RepeatedCompositeFieldContainer[_twin_service_pb2.Twin]:
         """Those twins afterwards, and those that it would create, in the order of their ids."""
 
     def __init__(
         self,
         *,
-        receipt: twinledger.v1.block_pb2.Receipt | None = ...,
-        before: collections.abc.Iterable[twinledger.v1.twin_service_pb2.Twin] | None = ...,
-        after: collections.abc.Iterable[twinledger.v1.twin_service_pb2.Twin] | None = ...,
+        receipt: _block_pb2.Receipt | None = ...,
+        before: _abc.Iterable[_twin_service_pb2.Twin] | None = ...,
+        after: _abc.Iterable[_twin_service_pb2.Twin] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["receipt", b"receipt"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["after", b"after", "before", b"before", "receipt", b"receipt"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["receipt", b"receipt"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "before", b"before", "receipt", b"receipt"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SimulateResponse = SimulateResponse
+Global___SimulateResponse: _TypeAlias = SimulateResponse  # noqa: Y015
 
-@typing.final
-class GetTransactionRequest(google.protobuf.message.Message):
+@_typing.final
+class GetTransactionRequest(_message.Message):
     """Asks for a transaction."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TRANSACTION_ID_FIELD_NUMBER: builtins.int
-    transaction_id: builtins.bytes
+    TRANSACTION_ID_FIELD_NUMBER: _builtins.int
+    transaction_id: _builtins.bytes
     """The transaction's id, 32 bytes."""
     def __init__(
         self,
         *,
-        transaction_id: builtins.bytes = ...,
+        transaction_id: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["transaction_id", b"transaction_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction_id", b"transaction_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTransactionRequest = GetTransactionRequest
+Global___GetTransactionRequest: _TypeAlias = GetTransactionRequest  # noqa: Y015
 
-@typing.final
-class GetTransactionResponse(google.protobuf.message.Message):
+@_typing.final
+class GetTransactionResponse(_message.Message):
     """The status of a transaction."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    STATUS_FIELD_NUMBER: builtins.int
-    @property
-    def status(self) -> global___TransactionStatus:
+    STATUS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def status(self) -> Global___TransactionStatus:
         """The status."""
 
     def __init__(
         self,
         *,
-        status: global___TransactionStatus | None = ...,
+        status: Global___TransactionStatus | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["status", b"status"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["status", b"status"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["status", b"status"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["status", b"status"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTransactionResponse = GetTransactionResponse
+Global___GetTransactionResponse: _TypeAlias = GetTransactionResponse  # noqa: Y015
 
-@typing.final
-class GetBlockRequest(google.protobuf.message.Message):
+@_typing.final
+class GetBlockRequest(_message.Message):
     """Asks for a block."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The block's height; 0 is genesis."""
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetBlockRequest = GetBlockRequest
+Global___GetBlockRequest: _TypeAlias = GetBlockRequest  # noqa: Y015
 
-@typing.final
-class GetBlockResponse(google.protobuf.message.Message):
+@_typing.final
+class GetBlockResponse(_message.Message):
     """A block."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    BLOCK_FIELD_NUMBER: builtins.int
-    @property
-    def block(self) -> twinledger.v1.block_pb2.Block:
+    BLOCK_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def block(self) -> _block_pb2.Block:
         """The block."""
 
     def __init__(
         self,
         *,
-        block: twinledger.v1.block_pb2.Block | None = ...,
+        block: _block_pb2.Block | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["block", b"block"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["block", b"block"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["block", b"block"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block", b"block"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetBlockResponse = GetBlockResponse
+Global___GetBlockResponse: _TypeAlias = GetBlockResponse  # noqa: Y015
 
-@typing.final
-class StreamBlocksRequest(google.protobuf.message.Message):
+@_typing.final
+class StreamBlocksRequest(_message.Message):
     """Asks for blocks in order."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    FROM_HEIGHT_FIELD_NUMBER: builtins.int
-    TO_HEIGHT_FIELD_NUMBER: builtins.int
-    from_height: builtins.int
+    FROM_HEIGHT_FIELD_NUMBER: _builtins.int
+    TO_HEIGHT_FIELD_NUMBER: _builtins.int
+    from_height: _builtins.int
     """The first height wanted."""
-    to_height: builtins.int
+    to_height: _builtins.int
     """The last height wanted. Absent: follow the chain without end."""
     def __init__(
         self,
         *,
-        from_height: builtins.int = ...,
-        to_height: builtins.int | None = ...,
+        from_height: _builtins.int = ...,
+        to_height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_to_height", b"_to_height", "to_height", b"to_height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_to_height", b"_to_height", "from_height", b"from_height", "to_height", b"to_height"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_to_height", b"_to_height"]) -> typing.Literal["to_height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_to_height", b"_to_height", "to_height", b"to_height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_to_height", b"_to_height", "from_height", b"from_height", "to_height", b"to_height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__to_height: _TypeAlias = _typing.Literal["to_height"]  # noqa: Y015
+    _WhichOneofArgType__to_height: _TypeAlias = _typing.Literal["_to_height", b"_to_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__to_height) -> _WhichOneofReturnType__to_height | None: ...
 
-global___StreamBlocksRequest = StreamBlocksRequest
+Global___StreamBlocksRequest: _TypeAlias = StreamBlocksRequest  # noqa: Y015
 
-@typing.final
-class StreamBlocksResponse(google.protobuf.message.Message):
+@_typing.final
+class StreamBlocksResponse(_message.Message):
     """The next block."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    BLOCK_FIELD_NUMBER: builtins.int
-    @property
-    def block(self) -> twinledger.v1.block_pb2.Block:
+    BLOCK_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def block(self) -> _block_pb2.Block:
         """The block."""
 
     def __init__(
         self,
         *,
-        block: twinledger.v1.block_pb2.Block | None = ...,
+        block: _block_pb2.Block | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["block", b"block"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["block", b"block"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["block", b"block"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block", b"block"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StreamBlocksResponse = StreamBlocksResponse
+Global___StreamBlocksResponse: _TypeAlias = StreamBlocksResponse  # noqa: Y015
 
-@typing.final
-class GetHeadRequest(google.protobuf.message.Message):
+@_typing.final
+class GetHeadRequest(_message.Message):
     """Asks for the head."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    min_height: builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    min_height: _builtins.int
     """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
     def __init__(
         self,
         *,
-        min_height: builtins.int = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["min_height", b"min_height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["min_height", b"min_height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetHeadRequest = GetHeadRequest
+Global___GetHeadRequest: _TypeAlias = GetHeadRequest  # noqa: Y015
 
-@typing.final
-class GetHeadResponse(google.protobuf.message.Message):
+@_typing.final
+class GetHeadResponse(_message.Message):
     """The head of the chain as this node has executed it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHAIN_ID_FIELD_NUMBER: builtins.int
-    HEADER_FIELD_NUMBER: builtins.int
-    HEADER_HASH_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    CERTIFICATE_FIELD_NUMBER: builtins.int
-    CERTIFIED_HEIGHT_FIELD_NUMBER: builtins.int
-    chain_id: builtins.bytes
+    CHAIN_ID_FIELD_NUMBER: _builtins.int
+    HEADER_FIELD_NUMBER: _builtins.int
+    HEADER_HASH_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    CERTIFICATE_FIELD_NUMBER: _builtins.int
+    CERTIFIED_HEIGHT_FIELD_NUMBER: _builtins.int
+    chain_id: _builtins.bytes
     """The chain's id: the genesis hash, 32 bytes."""
-    header: builtins.bytes
+    header: _builtins.bytes
     """The newest executed block's header bytes."""
-    header_hash: builtins.bytes
+    header_hash: _builtins.bytes
     """The header's hash, 32 bytes."""
-    height: builtins.int
+    height: _builtins.int
     """The header's height."""
-    certificate: builtins.bytes
+    certificate: _builtins.bytes
     """The newest certificate this node has: a head with the cosignatures of a quorum of the members,
     as a signed note (docs/formats). Empty while there is none.
     """
-    certified_height: builtins.int
+    certified_height: _builtins.int
     """The height of that certificate; below `height` while certification lags behind."""
     def __init__(
         self,
         *,
-        chain_id: builtins.bytes = ...,
-        header: builtins.bytes = ...,
-        header_hash: builtins.bytes = ...,
-        height: builtins.int = ...,
-        certificate: builtins.bytes = ...,
-        certified_height: builtins.int = ...,
+        chain_id: _builtins.bytes = ...,
+        header: _builtins.bytes = ...,
+        header_hash: _builtins.bytes = ...,
+        height: _builtins.int = ...,
+        certificate: _builtins.bytes = ...,
+        certified_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["certificate", b"certificate", "certified_height", b"certified_height", "chain_id", b"chain_id", "header", b"header", "header_hash", b"header_hash", "height", b"height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificate", b"certificate", "certified_height", b"certified_height", "chain_id", b"chain_id", "header", b"header", "header_hash", b"header_hash", "height", b"height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetHeadResponse = GetHeadResponse
+Global___GetHeadResponse: _TypeAlias = GetHeadResponse  # noqa: Y015
 
-@typing.final
-class ListEvidenceRequest(google.protobuf.message.Message):
+@_typing.final
+class ListEvidenceRequest(_message.Message):
     """Asks for evidence."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
     def __init__(
         self,
     ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListEvidenceRequest = ListEvidenceRequest
+Global___ListEvidenceRequest: _TypeAlias = ListEvidenceRequest  # noqa: Y015
 
-@typing.final
-class ListEvidenceResponse(google.protobuf.message.Message):
+@_typing.final
+class ListEvidenceResponse(_message.Message):
     """All evidence that this node has: found by itself, or executed on the ledger."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    EVIDENCE_FIELD_NUMBER: builtins.int
-    @property
-    def evidence(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Evidence]:
+    EVIDENCE_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def evidence(self) -> _containers.RepeatedCompositeFieldContainer[Global___Evidence]:
         """One piece for each convicted key."""
 
     def __init__(
         self,
         *,
-        evidence: collections.abc.Iterable[global___Evidence] | None = ...,
+        evidence: _abc.Iterable[Global___Evidence] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["evidence", b"evidence"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["evidence", b"evidence"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListEvidenceResponse = ListEvidenceResponse
+Global___ListEvidenceResponse: _TypeAlias = ListEvidenceResponse  # noqa: Y015
 
-@typing.final
-class Evidence(google.protobuf.message.Message):
+@_typing.final
+class Evidence(_message.Message):
     """The evidence against one witness."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    WITNESS_FIELD_NUMBER: builtins.int
-    PUBLIC_KEY_FIELD_NUMBER: builtins.int
-    CONTENT_FIELD_NUMBER: builtins.int
-    DISQUALIFIED_HEIGHT_FIELD_NUMBER: builtins.int
-    witness: builtins.str
+    WITNESS_FIELD_NUMBER: _builtins.int
+    PUBLIC_KEY_FIELD_NUMBER: _builtins.int
+    CONTENT_FIELD_NUMBER: _builtins.int
+    DISQUALIFIED_HEIGHT_FIELD_NUMBER: _builtins.int
+    witness: _builtins.str
     """The witness's name, member/node."""
-    public_key: builtins.bytes
+    public_key: _builtins.bytes
     """Its witness key, 32 bytes."""
-    content: builtins.bytes
+    content: _builtins.bytes
     """The two heads, and the path that proves them inconsistent: canonical bytes (docs/formats)."""
-    disqualified_height: builtins.int
+    disqualified_height: _builtins.int
     """The block that disqualified the key. Absent if nobody has submitted the evidence yet, or if the
     key no longer belonged to a witness.
     """
     def __init__(
         self,
         *,
-        witness: builtins.str = ...,
-        public_key: builtins.bytes = ...,
-        content: builtins.bytes = ...,
-        disqualified_height: builtins.int | None = ...,
+        witness: _builtins.str = ...,
+        public_key: _builtins.bytes = ...,
+        content: _builtins.bytes = ...,
+        disqualified_height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_disqualified_height", b"_disqualified_height", "disqualified_height", b"disqualified_height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_disqualified_height", b"_disqualified_height", "content", b"content", "disqualified_height", b"disqualified_height", "public_key", b"public_key", "witness", b"witness"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_disqualified_height", b"_disqualified_height"]) -> typing.Literal["disqualified_height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_disqualified_height", b"_disqualified_height", "disqualified_height", b"disqualified_height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_disqualified_height", b"_disqualified_height", "content", b"content", "disqualified_height", b"disqualified_height", "public_key", b"public_key", "witness", b"witness"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__disqualified_height: _TypeAlias = _typing.Literal["disqualified_height"]  # noqa: Y015
+    _WhichOneofArgType__disqualified_height: _TypeAlias = _typing.Literal["_disqualified_height", b"_disqualified_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__disqualified_height) -> _WhichOneofReturnType__disqualified_height | None: ...
 
-global___Evidence = Evidence
+Global___Evidence: _TypeAlias = Evidence  # noqa: Y015
 
-@typing.final
-class GetHeightAtRequest(google.protobuf.message.Message):
+@_typing.final
+class GetHeightAtRequest(_message.Message):
     """Asks for the block of a time."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TIME_US_FIELD_NUMBER: builtins.int
-    time_us: builtins.int
+    TIME_US_FIELD_NUMBER: _builtins.int
+    time_us: _builtins.int
     """The time; microseconds since 1970."""
     def __init__(
         self,
         *,
-        time_us: builtins.int = ...,
+        time_us: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["time_us", b"time_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["time_us", b"time_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetHeightAtRequest = GetHeightAtRequest
+Global___GetHeightAtRequest: _TypeAlias = GetHeightAtRequest  # noqa: Y015
 
-@typing.final
-class GetHeightAtResponse(google.protobuf.message.Message):
+@_typing.final
+class GetHeightAtResponse(_message.Message):
     """The block of a time."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The last block that this node has executed whose time is not later."""
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetHeightAtResponse = GetHeightAtResponse
+Global___GetHeightAtResponse: _TypeAlias = GetHeightAtResponse  # noqa: Y015
 
-@typing.final
-class GetReadHeightRequest(google.protobuf.message.Message):
+@_typing.final
+class GetReadHeightRequest(_message.Message):
     """Asks from which height a read is linearizable."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
     def __init__(
         self,
     ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetReadHeightRequest = GetReadHeightRequest
+Global___GetReadHeightRequest: _TypeAlias = GetReadHeightRequest  # noqa: Y015
 
-@typing.final
-class GetReadHeightResponse(google.protobuf.message.Message):
+@_typing.final
+class GetReadHeightResponse(_message.Message):
     """A height that a majority of the nodes confirmed."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """Read at this height or a later one."""
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetReadHeightResponse = GetReadHeightResponse
+Global___GetReadHeightResponse: _TypeAlias = GetReadHeightResponse  # noqa: Y015
 
-@typing.final
-class HeadClaim(google.protobuf.message.Message):
+@_typing.final
+class HeadClaim(_message.Message):
     """The newest certified head."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
     def __init__(
         self,
     ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HeadClaim = HeadClaim
+Global___HeadClaim: _TypeAlias = HeadClaim  # noqa: Y015
 
-@typing.final
-class TwinClaim(google.protobuf.message.Message):
+@_typing.final
+class TwinClaim(_message.Message):
     """A whole twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    READABLE_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    READABLE_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    height: builtins.int
+    height: _builtins.int
     """The state after this height. Absent: after the newest certified block."""
-    readable: builtins.bool
+    readable: _builtins.bool
     """If the caller may not read all of it, prove the readable parts, as a claim of kind parts."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        height: builtins.int | None = ...,
-        readable: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        height: _builtins.int | None = ...,
+        readable: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "readable", b"readable", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height", "readable", b"readable", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___TwinClaim = TwinClaim
+Global___TwinClaim: _TypeAlias = TwinClaim  # noqa: Y015
 
-@typing.final
-class PropertyClaim(google.protobuf.message.Message):
+@_typing.final
+class PropertyClaim(_message.Message):
     """One property or relationship of a twin, or that there is none."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    KEY_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    KEY_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    key: builtins.str
+    key: _builtins.str
     """"reported/PATH", "desired/PATH" or "relationship/NAME/TARGET"."""
-    height: builtins.int
+    height: _builtins.int
     """The state after this height. Absent: after the newest certified block."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        key: builtins.str = ...,
-        height: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        key: _builtins.str = ...,
+        height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "key", b"key", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height", "key", b"key", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___PropertyClaim = PropertyClaim
+Global___PropertyClaim: _TypeAlias = PropertyClaim  # noqa: Y015
 
-@typing.final
-class AbsentClaim(google.protobuf.message.Message):
+@_typing.final
+class AbsentClaim(_message.Message):
     """That there is no such twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    height: builtins.int
+    height: _builtins.int
     """The state after this height. Absent: after the newest certified block."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        height: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___AbsentClaim = AbsentClaim
+Global___AbsentClaim: _TypeAlias = AbsentClaim  # noqa: Y015
 
-@typing.final
-class HistoryClaim(google.protobuf.message.Message):
+@_typing.final
+class HistoryClaim(_message.Message):
     """A whole twin with every update that it ever had."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    height: builtins.int
+    height: _builtins.int
     """The state after this height. Absent: after the newest certified block."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        height: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___HistoryClaim = HistoryClaim
+Global___HistoryClaim: _TypeAlias = HistoryClaim  # noqa: Y015
 
-@typing.final
-class SilenceClaim(google.protobuf.message.Message):
+@_typing.final
+class SilenceClaim(_message.Message):
     """That a twin had no update after one block until another."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    FROM_HEIGHT_FIELD_NUMBER: builtins.int
-    TO_HEIGHT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    FROM_HEIGHT_FIELD_NUMBER: _builtins.int
+    TO_HEIGHT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    from_height: builtins.int
+    from_height: _builtins.int
     """After the block of this height."""
-    to_height: builtins.int
+    to_height: _builtins.int
     """Until the block of this height; without it, the newest certified one."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        from_height: builtins.int = ...,
-        to_height: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        from_height: _builtins.int = ...,
+        to_height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_to_height", b"_to_height", "to_height", b"to_height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_to_height", b"_to_height", "from_height", b"from_height", "to_height", b"to_height", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_to_height", b"_to_height"]) -> typing.Literal["to_height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_to_height", b"_to_height", "to_height", b"to_height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_to_height", b"_to_height", "from_height", b"from_height", "to_height", b"to_height", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__to_height: _TypeAlias = _typing.Literal["to_height"]  # noqa: Y015
+    _WhichOneofArgType__to_height: _TypeAlias = _typing.Literal["_to_height", b"_to_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__to_height) -> _WhichOneofReturnType__to_height | None: ...
 
-global___SilenceClaim = SilenceClaim
+Global___SilenceClaim: _TypeAlias = SilenceClaim  # noqa: Y015
 
-@typing.final
-class TransactionClaim(google.protobuf.message.Message):
+@_typing.final
+class TransactionClaim(_message.Message):
     """The outcome of a transaction."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TRANSACTION_ID_FIELD_NUMBER: builtins.int
-    transaction_id: builtins.bytes
+    TRANSACTION_ID_FIELD_NUMBER: _builtins.int
+    transaction_id: _builtins.bytes
     """Its id, 32 bytes."""
     def __init__(
         self,
         *,
-        transaction_id: builtins.bytes = ...,
+        transaction_id: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["transaction_id", b"transaction_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction_id", b"transaction_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TransactionClaim = TransactionClaim
+Global___TransactionClaim: _TypeAlias = TransactionClaim  # noqa: Y015
 
-@typing.final
-class BlockClaim(google.protobuf.message.Message):
+@_typing.final
+class BlockClaim(_message.Message):
     """A whole block."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """Its height; 0 is genesis."""
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___BlockClaim = BlockClaim
+Global___BlockClaim: _TypeAlias = BlockClaim  # noqa: Y015
 
-@typing.final
-class StateClaim(google.protobuf.message.Message):
+@_typing.final
+class StateClaim(_message.Message):
     """The values of state keys, or their absence."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    KEYS_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    PUBLIC_PART_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    KEYS_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    PUBLIC_PART_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The state after this height. Absent: after the newest certified block."""
-    public_part: builtins.bool
+    public_part: _builtins.bool
     """Allows a bundle with the totals of a private series, which count only its public samples."""
-    @property
-    def keys(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def keys(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The keys (docs/formats, "State"), at most 1,000."""
 
     def __init__(
         self,
         *,
-        keys: collections.abc.Iterable[builtins.bytes] | None = ...,
-        height: builtins.int | None = ...,
-        public_part: builtins.bool = ...,
+        keys: _abc.Iterable[_builtins.bytes] | None = ...,
+        height: _builtins.int | None = ...,
+        public_part: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "keys", b"keys", "public_part", b"public_part"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height", "keys", b"keys", "public_part", b"public_part"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___StateClaim = StateClaim
+Global___StateClaim: _TypeAlias = StateClaim  # noqa: Y015
 
-@typing.final
-class PartsClaim(google.protobuf.message.Message):
+@_typing.final
+class PartsClaim(_message.Message):
     """Records of twins, and some of their properties and relationships."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWINS_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    TWINS_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The state after this height. Absent: after the newest certified block."""
-    @property
-    def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinPart]:
+    @_builtins.property
+    def twins(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinPart]:
         """The twins, at most 1,000."""
 
     def __init__(
         self,
         *,
-        twins: collections.abc.Iterable[global___TwinPart] | None = ...,
-        height: builtins.int | None = ...,
+        twins: _abc.Iterable[Global___TwinPart] | None = ...,
+        height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "twins", b"twins"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height", "twins", b"twins"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___PartsClaim = PartsClaim
+Global___PartsClaim: _TypeAlias = PartsClaim  # noqa: Y015
 
-@typing.final
-class TwinPart(google.protobuf.message.Message):
+@_typing.final
+class TwinPart(_message.Message):
     """A part of a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    KEYS_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    KEYS_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    @property
-    def keys(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def keys(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Keys of its tree, as in PropertyClaim. Missing keys are left out."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        keys: collections.abc.Iterable[builtins.str] | None = ...,
+        twin_id: _builtins.str = ...,
+        keys: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["keys", b"keys", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["keys", b"keys", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TwinPart = TwinPart
+Global___TwinPart: _TypeAlias = TwinPart  # noqa: Y015
 
-@typing.final
-class UpdatesClaim(google.protobuf.message.Message):
+@_typing.final
+class UpdatesClaim(_message.Message):
     """The transactions of a twin's updates, versions ascending without a gap, as many as fit."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    AFTER_VERSION_FIELD_NUMBER: builtins.int
-    PAGE_SIZE_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    AFTER_VERSION_FIELD_NUMBER: _builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    after_version: builtins.int
+    after_version: _builtins.int
     """Only updates with a greater version than this."""
-    page_size: builtins.int
+    page_size: _builtins.int
     """At most this many, 1 to 1,000. 0 means 100."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        after_version: builtins.int = ...,
-        page_size: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        after_version: _builtins.int = ...,
+        page_size: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_version", b"after_version", "page_size", b"page_size", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_version", b"after_version", "page_size", b"page_size", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___UpdatesClaim = UpdatesClaim
+Global___UpdatesClaim: _TypeAlias = UpdatesClaim  # noqa: Y015
 
-@typing.final
-class BlockTransactionsClaim(google.protobuf.message.Message):
+@_typing.final
+class BlockTransactionsClaim(_message.Message):
     """Some transactions of one block; without any, the block's header alone."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    INDEXES_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    INDEXES_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The block."""
-    @property
-    def indexes(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def indexes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """Their positions in it, from 0. Those that the caller may not read are left out."""
 
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
-        indexes: collections.abc.Iterable[builtins.int] | None = ...,
+        height: _builtins.int = ...,
+        indexes: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "indexes", b"indexes"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "indexes", b"indexes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___BlockTransactionsClaim = BlockTransactionsClaim
+Global___BlockTransactionsClaim: _TypeAlias = BlockTransactionsClaim  # noqa: Y015
 
-@typing.final
-class SeriesClaim(google.protobuf.message.Message):
+@_typing.final
+class SeriesClaim(_message.Message):
     """The samples or totals of a private series over whole hours. Ask the node of a reader's member."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    FROM_US_FIELD_NUMBER: builtins.int
-    TO_US_FIELD_NUMBER: builtins.int
-    DETAIL_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    WITHOUT_BINDINGS_FIELD_NUMBER: builtins.int
-    WITHOUT_PUBLIC_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    FROM_US_FIELD_NUMBER: _builtins.int
+    TO_US_FIELD_NUMBER: _builtins.int
+    DETAIL_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    WITHOUT_BINDINGS_FIELD_NUMBER: _builtins.int
+    WITHOUT_PUBLIC_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    series: builtins.str
+    series: _builtins.str
     """The series."""
-    from_us: builtins.int
+    from_us: _builtins.int
     """The beginning of the period, a full hour; microseconds since 1970."""
-    to_us: builtins.int
+    to_us: _builtins.int
     """Its end, which is excluded."""
-    detail: builtins.str
+    detail: _builtins.str
     """"totals", "hours" for the totals of each hour, or "samples"."""
-    height: builtins.int
+    height: _builtins.int
     """The state after this height. Absent: after the newest certified block."""
-    without_public: builtins.bool
+    without_public: _builtins.bool
     """Leave out the totals of samples from before the series was private. That is a gap."""
-    @property
-    def without_bindings(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def without_bindings(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The numbers of bindings to leave out, besides those that the caller may not read."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: builtins.str = ...,
-        from_us: builtins.int = ...,
-        to_us: builtins.int = ...,
-        detail: builtins.str = ...,
-        height: builtins.int | None = ...,
-        without_bindings: collections.abc.Iterable[builtins.int] | None = ...,
-        without_public: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        series: _builtins.str = ...,
+        from_us: _builtins.int = ...,
+        to_us: _builtins.int = ...,
+        detail: _builtins.str = ...,
+        height: _builtins.int | None = ...,
+        without_bindings: _abc.Iterable[_builtins.int] | None = ...,
+        without_public: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "detail", b"detail", "from_us", b"from_us", "height", b"height", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id", "without_bindings", b"without_bindings", "without_public", b"without_public"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "detail", b"detail", "from_us", b"from_us", "height", b"height", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id", "without_bindings", b"without_bindings", "without_public", b"without_public"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___SeriesClaim = SeriesClaim
+Global___SeriesClaim: _TypeAlias = SeriesClaim  # noqa: Y015
 
-@typing.final
-class SeriesPage(google.protobuf.message.Message):
+@_typing.final
+class SeriesPage(_message.Message):
     """Asks for as much of a private series' period as a node reads in about a second. The answer is a
     claim alone, which may end at an earlier hour than was asked.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    FIRST_FILE_FIELD_NUMBER: builtins.int
-    ONLY_NUMBER_FIELD_NUMBER: builtins.int
-    SEVERAL_FIELD_NUMBER: builtins.int
-    first_file: builtins.int
+    FIRST_FILE_FIELD_NUMBER: _builtins.int
+    ONLY_NUMBER_FIELD_NUMBER: _builtins.int
+    SEVERAL_FIELD_NUMBER: _builtins.int
+    first_file: _builtins.int
     """The `next_file` of the previous piece. Ask with that piece's height and end."""
-    only_number: builtins.bool
+    only_number: _builtins.bool
     """Prove only the twin's number, in a claim of kind state. The caller must read a part of the period."""
-    @property
-    def several(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def several(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Prove the samples of these series of the twin instead, at most 32, in one claim without public
         totals. It has a leaf of the twin for each. In `withheld`, a binding's number has 256 times its
         series' number added.
@@ -1056,250 +1209,274 @@ class SeriesPage(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        first_file: builtins.int = ...,
-        only_number: builtins.bool = ...,
-        several: collections.abc.Iterable[builtins.str] | None = ...,
+        first_file: _builtins.int = ...,
+        only_number: _builtins.bool = ...,
+        several: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["first_file", b"first_file", "only_number", b"only_number", "several", b"several"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["first_file", b"first_file", "only_number", b"only_number", "several", b"several"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SeriesPage = SeriesPage
+Global___SeriesPage: _TypeAlias = SeriesPage  # noqa: Y015
 
-@typing.final
-class FalseSealClaim(google.protobuf.message.Message):
+@_typing.final
+class FalseSealClaim(_message.Message):
     """That a seal of a day is false in one private series. Ask the node of a member that disputes it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    series: builtins.str
+    series: _builtins.str
     """The series."""
-    day: builtins.int
+    day: _builtins.int
     """The day, counted from 1970."""
-    height: builtins.int
+    height: _builtins.int
     """The state after this height. Absent: after the newest certified block."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: builtins.str = ...,
-        day: builtins.int = ...,
-        height: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        series: _builtins.str = ...,
+        day: _builtins.int = ...,
+        height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "day", b"day", "height", b"height", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "day", b"day", "height", b"height", "series", b"series", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___FalseSealClaim = FalseSealClaim
+Global___FalseSealClaim: _TypeAlias = FalseSealClaim  # noqa: Y015
 
-@typing.final
-class ProveRequest(google.protobuf.message.Message):
+@_typing.final
+class ProveRequest(_message.Message):
     """Asks for a proof."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEAD_FIELD_NUMBER: builtins.int
-    TWIN_FIELD_NUMBER: builtins.int
-    PROPERTY_FIELD_NUMBER: builtins.int
-    ABSENT_FIELD_NUMBER: builtins.int
-    HISTORY_FIELD_NUMBER: builtins.int
-    SILENCE_FIELD_NUMBER: builtins.int
-    TRANSACTION_FIELD_NUMBER: builtins.int
-    BLOCK_FIELD_NUMBER: builtins.int
-    STATE_FIELD_NUMBER: builtins.int
-    PARTS_FIELD_NUMBER: builtins.int
-    UPDATES_FIELD_NUMBER: builtins.int
-    BLOCK_TRANSACTIONS_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    FALSE_SEAL_FIELD_NUMBER: builtins.int
-    TRUSTED_SIZE_FIELD_NUMBER: builtins.int
-    UNDER_SIZE_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    SETTLED_FIELD_NUMBER: builtins.int
-    WITH_HEAD_FIELD_NUMBER: builtins.int
-    PAGE_FIELD_NUMBER: builtins.int
-    trusted_size: builtins.int
+    HEAD_FIELD_NUMBER: _builtins.int
+    TWIN_FIELD_NUMBER: _builtins.int
+    PROPERTY_FIELD_NUMBER: _builtins.int
+    ABSENT_FIELD_NUMBER: _builtins.int
+    HISTORY_FIELD_NUMBER: _builtins.int
+    SILENCE_FIELD_NUMBER: _builtins.int
+    TRANSACTION_FIELD_NUMBER: _builtins.int
+    BLOCK_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    PARTS_FIELD_NUMBER: _builtins.int
+    UPDATES_FIELD_NUMBER: _builtins.int
+    BLOCK_TRANSACTIONS_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    FALSE_SEAL_FIELD_NUMBER: _builtins.int
+    TRUSTED_SIZE_FIELD_NUMBER: _builtins.int
+    UNDER_SIZE_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    SETTLED_FIELD_NUMBER: _builtins.int
+    WITH_HEAD_FIELD_NUMBER: _builtins.int
+    PAGE_FIELD_NUMBER: _builtins.int
+    trusted_size: _builtins.int
     """The size of the head that the proof begins at, which the verifier trusts; 0 begins at genesis."""
-    under_size: builtins.int
+    under_size: _builtins.int
     """If not 0, return the claim alone, under the head of this size, which the caller keeps."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """Wait until this height is certified, at most three seconds. 0: answer at once."""
-    settled: builtins.bool
+    settled: _builtins.bool
     """First wait, at most three seconds, until all that this node has executed so far is certified.
     If it is not, the answer has `uncertified_height`.
     """
-    with_head: builtins.bool
+    with_head: _builtins.bool
     """Return the proof of the newest head, starting at `trusted_size`, together with the claim under
     that head. So a client learns the next head with its answer. `under_size` is ignored.
     """
-    @property
-    def head(self) -> global___HeadClaim:
+    @_builtins.property
+    def head(self) -> Global___HeadClaim:
         """The newest certified head."""
 
-    @property
-    def twin(self) -> global___TwinClaim:
+    @_builtins.property
+    def twin(self) -> Global___TwinClaim:
         """A whole twin."""
 
-    @property
-    def property(self) -> global___PropertyClaim:
+    @_builtins.property
+    def property(self) -> Global___PropertyClaim:
         """One property or relationship."""
 
-    @property
-    def absent(self) -> global___AbsentClaim:
+    @_builtins.property
+    def absent(self) -> Global___AbsentClaim:
         """That there is no such twin."""
 
-    @property
-    def history(self) -> global___HistoryClaim:
+    @_builtins.property
+    def history(self) -> Global___HistoryClaim:
         """A whole twin with its whole history."""
 
-    @property
-    def silence(self) -> global___SilenceClaim:
+    @_builtins.property
+    def silence(self) -> Global___SilenceClaim:
         """That a twin had no update."""
 
-    @property
-    def transaction(self) -> global___TransactionClaim:
+    @_builtins.property
+    def transaction(self) -> Global___TransactionClaim:
         """The outcome of a transaction."""
 
-    @property
-    def block(self) -> global___BlockClaim:
+    @_builtins.property
+    def block(self) -> Global___BlockClaim:
         """A whole block."""
 
-    @property
-    def state(self) -> global___StateClaim:
+    @_builtins.property
+    def state(self) -> Global___StateClaim:
         """Values of the state."""
 
-    @property
-    def parts(self) -> global___PartsClaim:
+    @_builtins.property
+    def parts(self) -> Global___PartsClaim:
         """Parts of twins."""
 
-    @property
-    def updates(self) -> global___UpdatesClaim:
+    @_builtins.property
+    def updates(self) -> Global___UpdatesClaim:
         """The transactions of a twin's updates: a claim of kind transactions."""
 
-    @property
-    def block_transactions(self) -> global___BlockTransactionsClaim:
+    @_builtins.property
+    def block_transactions(self) -> Global___BlockTransactionsClaim:
         """Some transactions of a block: a claim of kind transactions."""
 
-    @property
-    def series(self) -> global___SeriesClaim:
+    @_builtins.property
+    def series(self) -> Global___SeriesClaim:
         """A private series."""
 
-    @property
-    def false_seal(self) -> global___FalseSealClaim:
+    @_builtins.property
+    def false_seal(self) -> Global___FalseSealClaim:
         """That a seal is false."""
 
-    @property
-    def page(self) -> global___SeriesPage:
+    @_builtins.property
+    def page(self) -> Global___SeriesPage:
         """With `series`: answer with a page."""
 
     def __init__(
         self,
         *,
-        head: global___HeadClaim | None = ...,
-        twin: global___TwinClaim | None = ...,
-        property: global___PropertyClaim | None = ...,
-        absent: global___AbsentClaim | None = ...,
-        history: global___HistoryClaim | None = ...,
-        silence: global___SilenceClaim | None = ...,
-        transaction: global___TransactionClaim | None = ...,
-        block: global___BlockClaim | None = ...,
-        state: global___StateClaim | None = ...,
-        parts: global___PartsClaim | None = ...,
-        updates: global___UpdatesClaim | None = ...,
-        block_transactions: global___BlockTransactionsClaim | None = ...,
-        series: global___SeriesClaim | None = ...,
-        false_seal: global___FalseSealClaim | None = ...,
-        trusted_size: builtins.int = ...,
-        under_size: builtins.int = ...,
-        min_height: builtins.int = ...,
-        settled: builtins.bool = ...,
-        with_head: builtins.bool = ...,
-        page: global___SeriesPage | None = ...,
+        head: Global___HeadClaim | None = ...,
+        twin: Global___TwinClaim | None = ...,
+        property: Global___PropertyClaim | None = ...,
+        absent: Global___AbsentClaim | None = ...,
+        history: Global___HistoryClaim | None = ...,
+        silence: Global___SilenceClaim | None = ...,
+        transaction: Global___TransactionClaim | None = ...,
+        block: Global___BlockClaim | None = ...,
+        state: Global___StateClaim | None = ...,
+        parts: Global___PartsClaim | None = ...,
+        updates: Global___UpdatesClaim | None = ...,
+        block_transactions: Global___BlockTransactionsClaim | None = ...,
+        series: Global___SeriesClaim | None = ...,
+        false_seal: Global___FalseSealClaim | None = ...,
+        trusted_size: _builtins.int = ...,
+        under_size: _builtins.int = ...,
+        min_height: _builtins.int = ...,
+        settled: _builtins.bool = ...,
+        with_head: _builtins.bool = ...,
+        page: Global___SeriesPage | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "false_seal", b"false_seal", "head", b"head", "history", b"history", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "silence", b"silence", "state", b"state", "transaction", b"transaction", "twin", b"twin", "updates", b"updates"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "false_seal", b"false_seal", "head", b"head", "history", b"history", "min_height", b"min_height", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "settled", b"settled", "silence", b"silence", "state", b"state", "transaction", b"transaction", "trusted_size", b"trusted_size", "twin", b"twin", "under_size", b"under_size", "updates", b"updates", "with_head", b"with_head"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["claim", b"claim"]) -> typing.Literal["head", "twin", "property", "absent", "history", "silence", "transaction", "block", "state", "parts", "updates", "block_transactions", "series", "false_seal"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "false_seal", b"false_seal", "head", b"head", "history", b"history", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "silence", b"silence", "state", b"state", "transaction", b"transaction", "twin", b"twin", "updates", b"updates"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent", b"absent", "block", b"block", "block_transactions", b"block_transactions", "claim", b"claim", "false_seal", b"false_seal", "head", b"head", "history", b"history", "min_height", b"min_height", "page", b"page", "parts", b"parts", "property", b"property", "series", b"series", "settled", b"settled", "silence", b"silence", "state", b"state", "transaction", b"transaction", "trusted_size", b"trusted_size", "twin", b"twin", "under_size", b"under_size", "updates", b"updates", "with_head", b"with_head"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_claim: _TypeAlias = _typing.Literal["head", "twin", "property", "absent", "history", "silence", "transaction", "block", "state", "parts", "updates", "block_transactions", "series", "false_seal"]  # noqa: Y015
+    _WhichOneofArgType_claim: _TypeAlias = _typing.Literal["claim", b"claim"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_claim) -> _WhichOneofReturnType_claim | None: ...
 
-global___ProveRequest = ProveRequest
+Global___ProveRequest: _TypeAlias = ProveRequest  # noqa: Y015
 
-@typing.final
-class ProveResponse(google.protobuf.message.Message):
+@_typing.final
+class ProveResponse(_message.Message):
     """A proof."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    BUNDLE_FIELD_NUMBER: builtins.int
-    CLAIM_FIELD_NUMBER: builtins.int
-    UNCERTIFIED_HEIGHT_FIELD_NUMBER: builtins.int
-    NEXT_FILE_FIELD_NUMBER: builtins.int
-    bundle: builtins.bytes
+    BUNDLE_FIELD_NUMBER: _builtins.int
+    CLAIM_FIELD_NUMBER: _builtins.int
+    UNCERTIFIED_HEIGHT_FIELD_NUMBER: _builtins.int
+    NEXT_FILE_FIELD_NUMBER: _builtins.int
+    bundle: _builtins.bytes
     """The bundle (docs/formats), at most 16 MiB; empty when the claim alone was asked for."""
-    claim: builtins.bytes
+    claim: _builtins.bytes
     """The claim's canonical value, as in a bundle; empty when a bundle was requested. With
     `with_head` it is also empty if the claim was refused; request it alone to learn why.
     """
-    uncertified_height: builtins.int
+    uncertified_height: _builtins.int
     """The height that this node has executed, if it was not certified within some seconds, so that
     the proof is of an older state. 0 when the proof is current.
     """
-    next_file: builtins.int
+    next_file: _builtins.int
     """If not 0, the claim is a piece of a page: it has not opened its segments from this position on."""
     def __init__(
         self,
         *,
-        bundle: builtins.bytes = ...,
-        claim: builtins.bytes = ...,
-        uncertified_height: builtins.int = ...,
-        next_file: builtins.int = ...,
+        bundle: _builtins.bytes = ...,
+        claim: _builtins.bytes = ...,
+        uncertified_height: _builtins.int = ...,
+        next_file: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["bundle", b"bundle", "claim", b"claim", "next_file", b"next_file", "uncertified_height", b"uncertified_height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bundle", b"bundle", "claim", b"claim", "next_file", b"next_file", "uncertified_height", b"uncertified_height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ProveResponse = ProveResponse
+Global___ProveResponse: _TypeAlias = ProveResponse  # noqa: Y015
 
-@typing.final
-class ProveTwinsRequest(google.protobuf.message.Message):
+@_typing.final
+class ProveTwinsRequest(_message.Message):
     """Asks for the claims of several twins."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWINS_FIELD_NUMBER: builtins.int
-    UNDER_SIZE_FIELD_NUMBER: builtins.int
-    under_size: builtins.int
+    TWINS_FIELD_NUMBER: _builtins.int
+    UNDER_SIZE_FIELD_NUMBER: _builtins.int
+    under_size: _builtins.int
     """The size of the head under which they are proven; not 0."""
-    @property
-    def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinClaim]:
+    @_builtins.property
+    def twins(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinClaim]:
         """At most 100."""
 
     def __init__(
         self,
         *,
-        twins: collections.abc.Iterable[global___TwinClaim] | None = ...,
-        under_size: builtins.int = ...,
+        twins: _abc.Iterable[Global___TwinClaim] | None = ...,
+        under_size: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["twins", b"twins", "under_size", b"under_size"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["twins", b"twins", "under_size", b"under_size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ProveTwinsRequest = ProveTwinsRequest
+Global___ProveTwinsRequest: _TypeAlias = ProveTwinsRequest  # noqa: Y015
 
-@typing.final
-class ProveTwinsResponse(google.protobuf.message.Message):
+@_typing.final
+class ProveTwinsResponse(_message.Message):
     """The claims of several twins."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CLAIMS_FIELD_NUMBER: builtins.int
-    @property
-    def claims(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    CLAIMS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def claims(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """One for each twin, in order, as `claim` in ProveResponse; empty if it was not answered."""
 
     def __init__(
         self,
         *,
-        claims: collections.abc.Iterable[builtins.bytes] | None = ...,
+        claims: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["claims", b"claims"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["claims", b"claims"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ProveTwinsResponse = ProveTwinsResponse
+Global___ProveTwinsResponse: _TypeAlias = ProveTwinsResponse  # noqa: Y015

@@ -3,327 +3,239 @@
 isort:skip_file
 Submitting transactions and reading the chain."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.ledger_service_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import ledger_service_pb2 as _ledger_service_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class LedgerServiceStub:
     """Submits transactions and reads blocks. Every call may be made to any node."""
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    Submit: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.SubmitRequest,
-        twinledger.v1.ledger_service_pb2.SubmitResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> LedgerServiceAsyncStub: ...
+    Submit: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.SubmitRequest, _ledger_service_pb2.SubmitResponse]
     """Submits one transaction and waits as asked. Refusals before a block are gRPC errors; a
     rejection inside a block is a status. Submitting again is always safe.
     """
-
-    SubmitStream: grpc.StreamStreamMultiCallable[
-        twinledger.v1.ledger_service_pb2.SubmitStreamRequest,
-        twinledger.v1.ledger_service_pb2.SubmitStreamResponse,
-    ]
+    SubmitStream: _grpc.StreamStreamMultiCallable[_ledger_service_pb2.SubmitStreamRequest, _ledger_service_pb2.SubmitStreamResponse]
     """Submits an endless stream. Results return as they become known, in any order."""
-
-    Simulate: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.SimulateRequest,
-        twinledger.v1.ledger_service_pb2.SimulateResponse,
-    ]
+    Simulate: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.SimulateRequest, _ledger_service_pb2.SimulateResponse]
     """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
     answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
     the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
     """
-
-    GetTransaction: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetTransactionRequest,
-        twinledger.v1.ledger_service_pb2.GetTransactionResponse,
-    ]
+    GetTransaction: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetTransactionRequest, _ledger_service_pb2.GetTransactionResponse]
     """Returns the status of a transaction."""
-
-    GetBlock: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetBlockRequest,
-        twinledger.v1.ledger_service_pb2.GetBlockResponse,
-    ]
+    GetBlock: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetBlockRequest, _ledger_service_pb2.GetBlockResponse]
     """One block."""
-
-    StreamBlocks: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.ledger_service_pb2.StreamBlocksRequest,
-        twinledger.v1.ledger_service_pb2.StreamBlocksResponse,
-    ]
+    StreamBlocks: _grpc.UnaryStreamMultiCallable[_ledger_service_pb2.StreamBlocksRequest, _ledger_service_pb2.StreamBlocksResponse]
     """Blocks in order, ending at a height or following the chain."""
-
-    GetHead: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetHeadRequest,
-        twinledger.v1.ledger_service_pb2.GetHeadResponse,
-    ]
+    GetHead: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetHeadRequest, _ledger_service_pb2.GetHeadResponse]
     """The newest executed block's header and the chain's identity."""
-
-    GetHeightAt: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetHeightAtRequest,
-        twinledger.v1.ledger_service_pb2.GetHeightAtResponse,
-    ]
+    GetHeightAt: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetHeightAtRequest, _ledger_service_pb2.GetHeightAtResponse]
     """The height of the last block at or before a time; OUTSIDE_LEDGER before the first block. To
     verify it, prove that block's header and the next (BlockTransactionsClaim).
     """
-
-    ListEvidence: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.ListEvidenceRequest,
-        twinledger.v1.ledger_service_pb2.ListEvidenceResponse,
-    ]
+    ListEvidence: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.ListEvidenceRequest, _ledger_service_pb2.ListEvidenceResponse]
     """The evidence against witnesses that signed two histories."""
-
-    Prove: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.ProveRequest,
-        twinledger.v1.ledger_service_pb2.ProveResponse,
-    ]
+    Prove: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.ProveRequest, _ledger_service_pb2.ProveResponse]
     """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
     client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
     """
-
-    ProveStream: grpc.StreamStreamMultiCallable[
-        twinledger.v1.ledger_service_pb2.ProveRequest,
-        twinledger.v1.ledger_service_pb2.ProveResponse,
-    ]
+    ProveStream: _grpc.StreamStreamMultiCallable[_ledger_service_pb2.ProveRequest, _ledger_service_pb2.ProveResponse]
     """Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin."""
-
-    ProveTwins: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.ProveTwinsRequest,
-        twinledger.v1.ledger_service_pb2.ProveTwinsResponse,
-    ]
+    ProveTwins: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.ProveTwinsRequest, _ledger_service_pb2.ProveTwinsResponse]
     """Proves several twins under one head that the caller keeps. Each counts against the caller's rate
     limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
     """
-
-    GetReadHeight: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetReadHeightRequest,
-        twinledger.v1.ledger_service_pb2.GetReadHeightResponse,
-    ]
+    GetReadHeight: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetReadHeightRequest, _ledger_service_pb2.GetReadHeightResponse]
     """The height from which a read sees everything acknowledged before this call began. Pass it as
     min_height to read linearizably, from any node.
     """
 
-class LedgerServiceAsyncStub:
+@_typing.type_check_only
+class LedgerServiceAsyncStub(LedgerServiceStub):
     """Submits transactions and reads blocks. Every call may be made to any node."""
 
-    Submit: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.SubmitRequest,
-        twinledger.v1.ledger_service_pb2.SubmitResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    Submit: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.SubmitRequest, _ledger_service_pb2.SubmitResponse]  # type: ignore[assignment]
     """Submits one transaction and waits as asked. Refusals before a block are gRPC errors; a
     rejection inside a block is a status. Submitting again is always safe.
     """
-
-    SubmitStream: grpc.aio.StreamStreamMultiCallable[
-        twinledger.v1.ledger_service_pb2.SubmitStreamRequest,
-        twinledger.v1.ledger_service_pb2.SubmitStreamResponse,
-    ]
+    SubmitStream: _aio.StreamStreamMultiCallable[_ledger_service_pb2.SubmitStreamRequest, _ledger_service_pb2.SubmitStreamResponse]  # type: ignore[assignment]
     """Submits an endless stream. Results return as they become known, in any order."""
-
-    Simulate: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.SimulateRequest,
-        twinledger.v1.ledger_service_pb2.SimulateResponse,
-    ]
+    Simulate: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.SimulateRequest, _ledger_service_pb2.SimulateResponse]  # type: ignore[assignment]
     """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
     answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
     the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
     """
-
-    GetTransaction: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetTransactionRequest,
-        twinledger.v1.ledger_service_pb2.GetTransactionResponse,
-    ]
+    GetTransaction: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.GetTransactionRequest, _ledger_service_pb2.GetTransactionResponse]  # type: ignore[assignment]
     """Returns the status of a transaction."""
-
-    GetBlock: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetBlockRequest,
-        twinledger.v1.ledger_service_pb2.GetBlockResponse,
-    ]
+    GetBlock: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.GetBlockRequest, _ledger_service_pb2.GetBlockResponse]  # type: ignore[assignment]
     """One block."""
-
-    StreamBlocks: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.ledger_service_pb2.StreamBlocksRequest,
-        twinledger.v1.ledger_service_pb2.StreamBlocksResponse,
-    ]
+    StreamBlocks: _aio.UnaryStreamMultiCallable[_ledger_service_pb2.StreamBlocksRequest, _ledger_service_pb2.StreamBlocksResponse]  # type: ignore[assignment]
     """Blocks in order, ending at a height or following the chain."""
-
-    GetHead: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetHeadRequest,
-        twinledger.v1.ledger_service_pb2.GetHeadResponse,
-    ]
+    GetHead: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.GetHeadRequest, _ledger_service_pb2.GetHeadResponse]  # type: ignore[assignment]
     """The newest executed block's header and the chain's identity."""
-
-    GetHeightAt: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetHeightAtRequest,
-        twinledger.v1.ledger_service_pb2.GetHeightAtResponse,
-    ]
+    GetHeightAt: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.GetHeightAtRequest, _ledger_service_pb2.GetHeightAtResponse]  # type: ignore[assignment]
     """The height of the last block at or before a time; OUTSIDE_LEDGER before the first block. To
     verify it, prove that block's header and the next (BlockTransactionsClaim).
     """
-
-    ListEvidence: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.ListEvidenceRequest,
-        twinledger.v1.ledger_service_pb2.ListEvidenceResponse,
-    ]
+    ListEvidence: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.ListEvidenceRequest, _ledger_service_pb2.ListEvidenceResponse]  # type: ignore[assignment]
     """The evidence against witnesses that signed two histories."""
-
-    Prove: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.ProveRequest,
-        twinledger.v1.ledger_service_pb2.ProveResponse,
-    ]
+    Prove: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.ProveRequest, _ledger_service_pb2.ProveResponse]  # type: ignore[assignment]
     """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
     client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
     """
-
-    ProveStream: grpc.aio.StreamStreamMultiCallable[
-        twinledger.v1.ledger_service_pb2.ProveRequest,
-        twinledger.v1.ledger_service_pb2.ProveResponse,
-    ]
+    ProveStream: _aio.StreamStreamMultiCallable[_ledger_service_pb2.ProveRequest, _ledger_service_pb2.ProveResponse]  # type: ignore[assignment]
     """Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin."""
-
-    ProveTwins: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.ProveTwinsRequest,
-        twinledger.v1.ledger_service_pb2.ProveTwinsResponse,
-    ]
+    ProveTwins: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.ProveTwinsRequest, _ledger_service_pb2.ProveTwinsResponse]  # type: ignore[assignment]
     """Proves several twins under one head that the caller keeps. Each counts against the caller's rate
     limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
     """
-
-    GetReadHeight: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.ledger_service_pb2.GetReadHeightRequest,
-        twinledger.v1.ledger_service_pb2.GetReadHeightResponse,
-    ]
+    GetReadHeight: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.GetReadHeightRequest, _ledger_service_pb2.GetReadHeightResponse]  # type: ignore[assignment]
     """The height from which a read sees everything acknowledged before this call began. Pass it as
     min_height to read linearizably, from any node.
     """
 
-class LedgerServiceServicer(metaclass=abc.ABCMeta):
+class LedgerServiceServicer(metaclass=_abc_1.ABCMeta):
     """Submits transactions and reads blocks. Every call may be made to any node."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def Submit(
         self,
-        request: twinledger.v1.ledger_service_pb2.SubmitRequest,
+        request: _ledger_service_pb2.SubmitRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.SubmitResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.SubmitResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.SubmitResponse, _abc.Awaitable[_ledger_service_pb2.SubmitResponse]]:
         """Submits one transaction and waits as asked. Refusals before a block are gRPC errors; a
         rejection inside a block is a status. Submitting again is always safe.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def SubmitStream(
         self,
-        request_iterator: _MaybeAsyncIterator[twinledger.v1.ledger_service_pb2.SubmitStreamRequest],
+        request_iterator: _MaybeAsyncIterator[_ledger_service_pb2.SubmitStreamRequest],
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.ledger_service_pb2.SubmitStreamResponse], collections.abc.AsyncIterator[twinledger.v1.ledger_service_pb2.SubmitStreamResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_ledger_service_pb2.SubmitStreamResponse], _abc.AsyncIterator[_ledger_service_pb2.SubmitStreamResponse]]:
         """Submits an endless stream. Results return as they become known, in any order."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def Simulate(
         self,
-        request: twinledger.v1.ledger_service_pb2.SimulateRequest,
+        request: _ledger_service_pb2.SimulateRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.SimulateResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.SimulateResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.SimulateResponse, _abc.Awaitable[_ledger_service_pb2.SimulateResponse]]:
         """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
         answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
         the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetTransaction(
         self,
-        request: twinledger.v1.ledger_service_pb2.GetTransactionRequest,
+        request: _ledger_service_pb2.GetTransactionRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.GetTransactionResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.GetTransactionResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.GetTransactionResponse, _abc.Awaitable[_ledger_service_pb2.GetTransactionResponse]]:
         """Returns the status of a transaction."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetBlock(
         self,
-        request: twinledger.v1.ledger_service_pb2.GetBlockRequest,
+        request: _ledger_service_pb2.GetBlockRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.GetBlockResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.GetBlockResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.GetBlockResponse, _abc.Awaitable[_ledger_service_pb2.GetBlockResponse]]:
         """One block."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def StreamBlocks(
         self,
-        request: twinledger.v1.ledger_service_pb2.StreamBlocksRequest,
+        request: _ledger_service_pb2.StreamBlocksRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.ledger_service_pb2.StreamBlocksResponse], collections.abc.AsyncIterator[twinledger.v1.ledger_service_pb2.StreamBlocksResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_ledger_service_pb2.StreamBlocksResponse], _abc.AsyncIterator[_ledger_service_pb2.StreamBlocksResponse]]:
         """Blocks in order, ending at a height or following the chain."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetHead(
         self,
-        request: twinledger.v1.ledger_service_pb2.GetHeadRequest,
+        request: _ledger_service_pb2.GetHeadRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.GetHeadResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.GetHeadResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.GetHeadResponse, _abc.Awaitable[_ledger_service_pb2.GetHeadResponse]]:
         """The newest executed block's header and the chain's identity."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetHeightAt(
         self,
-        request: twinledger.v1.ledger_service_pb2.GetHeightAtRequest,
+        request: _ledger_service_pb2.GetHeightAtRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.GetHeightAtResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.GetHeightAtResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.GetHeightAtResponse, _abc.Awaitable[_ledger_service_pb2.GetHeightAtResponse]]:
         """The height of the last block at or before a time; OUTSIDE_LEDGER before the first block. To
         verify it, prove that block's header and the next (BlockTransactionsClaim).
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListEvidence(
         self,
-        request: twinledger.v1.ledger_service_pb2.ListEvidenceRequest,
+        request: _ledger_service_pb2.ListEvidenceRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.ListEvidenceResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.ListEvidenceResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.ListEvidenceResponse, _abc.Awaitable[_ledger_service_pb2.ListEvidenceResponse]]:
         """The evidence against witnesses that signed two histories."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def Prove(
         self,
-        request: twinledger.v1.ledger_service_pb2.ProveRequest,
+        request: _ledger_service_pb2.ProveRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.ProveResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.ProveResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.ProveResponse, _abc.Awaitable[_ledger_service_pb2.ProveResponse]]:
         """Proves a claim under the newest certified head, in one file that anyone can verify offline. A
         client that keeps a head can ask for the claim alone. It discloses no more than plain reads.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ProveStream(
         self,
-        request_iterator: _MaybeAsyncIterator[twinledger.v1.ledger_service_pb2.ProveRequest],
+        request_iterator: _MaybeAsyncIterator[_ledger_service_pb2.ProveRequest],
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.ledger_service_pb2.ProveResponse], collections.abc.AsyncIterator[twinledger.v1.ledger_service_pb2.ProveResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_ledger_service_pb2.ProveResponse], _abc.AsyncIterator[_ledger_service_pb2.ProveResponse]]:
         """Answers Prove requests one after the other, as TwinService.GetTwinStream does for GetTwin."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ProveTwins(
         self,
-        request: twinledger.v1.ledger_service_pb2.ProveTwinsRequest,
+        request: _ledger_service_pb2.ProveTwinsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.ProveTwinsResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.ProveTwinsResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.ProveTwinsResponse, _abc.Awaitable[_ledger_service_pb2.ProveTwinsResponse]]:
         """Proves several twins under one head that the caller keeps. Each counts against the caller's rate
         limit. A claim that is refused or does not fit into the call gets no answer: send it to Prove.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetReadHeight(
         self,
-        request: twinledger.v1.ledger_service_pb2.GetReadHeightRequest,
+        request: _ledger_service_pb2.GetReadHeightRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.ledger_service_pb2.GetReadHeightResponse, collections.abc.Awaitable[twinledger.v1.ledger_service_pb2.GetReadHeightResponse]]:
+    ) -> _typing.Union[_ledger_service_pb2.GetReadHeightResponse, _abc.Awaitable[_ledger_service_pb2.GetReadHeightResponse]]:
         """The height from which a read sees everything acknowledged before this call began. Pass it as
         min_height to read linearizably, from any node.
         """
 
-def add_LedgerServiceServicer_to_server(servicer: LedgerServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_LedgerServiceServicer_to_server(servicer: LedgerServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -3,250 +3,296 @@
 isort:skip_file
 What a mirror takes from its node: certified blocks, the records that they changed, the state."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class StateRecord(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class StateRecord(_message.Message):
     """One record of the state (docs/formats, "State")."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    KEY_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    key: builtins.bytes
+    KEY_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    key: _builtins.bytes
     """Its key."""
-    value: builtins.bytes
+    value: _builtins.bytes
     """Its canonical value. Absent: the block deleted the record."""
     def __init__(
         self,
         *,
-        key: builtins.bytes = ...,
-        value: builtins.bytes | None = ...,
+        key: _builtins.bytes = ...,
+        value: _builtins.bytes | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_value", b"_value", "value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_value", b"_value", "key", b"key", "value", b"value"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_value", b"_value"]) -> typing.Literal["value"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_value", b"_value", "value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_value", b"_value", "key", b"key", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__value: _TypeAlias = _typing.Literal["value"]  # noqa: Y015
+    _WhichOneofArgType__value: _TypeAlias = _typing.Literal["_value", b"_value"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__value) -> _WhichOneofReturnType__value | None: ...
 
-global___StateRecord = StateRecord
+Global___StateRecord: _TypeAlias = StateRecord  # noqa: Y015
 
-@typing.final
-class CertifiedBody(google.protobuf.message.Message):
+@_typing.final
+class CertifiedBody(_message.Message):
     """A block's transactions and their outcomes."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TRANSACTIONS_FIELD_NUMBER: builtins.int
-    RECEIPTS_FIELD_NUMBER: builtins.int
-    REFUSALS_FIELD_NUMBER: builtins.int
-    refusals: builtins.bytes
+    TRANSACTIONS_FIELD_NUMBER: _builtins.int
+    RECEIPTS_FIELD_NUMBER: _builtins.int
+    REFUSALS_FIELD_NUMBER: _builtins.int
+    refusals: _builtins.bytes
     """Why transactions had no effect, with authors and details: one canonical list, as
     twinledger.ledger.receipt.decode_refusals reads it. No hash covers this.
     """
-    @property
-    def transactions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def transactions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Serialized SignedTransactions; the leaves of the header's transactions root."""
 
-    @property
-    def receipts(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def receipts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Canonical receipts, one for each transaction; the leaves of the header's receipts root."""
 
     def __init__(
         self,
         *,
-        transactions: collections.abc.Iterable[builtins.bytes] | None = ...,
-        receipts: collections.abc.Iterable[builtins.bytes] | None = ...,
-        refusals: builtins.bytes = ...,
+        transactions: _abc.Iterable[_builtins.bytes] | None = ...,
+        receipts: _abc.Iterable[_builtins.bytes] | None = ...,
+        refusals: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["receipts", b"receipts", "refusals", b"refusals", "transactions", b"transactions"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["receipts", b"receipts", "refusals", b"refusals", "transactions", b"transactions"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___CertifiedBody = CertifiedBody
+Global___CertifiedBody: _TypeAlias = CertifiedBody  # noqa: Y015
 
-@typing.final
-class ChangedRecords(google.protobuf.message.Message):
+@_typing.final
+class ChangedRecords(_message.Message):
     """Records that a block changed. Without any, the block changed nothing."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RECORDS_FIELD_NUMBER: builtins.int
-    @property
-    def records(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___StateRecord]:
+    RECORDS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def records(self) -> _containers.RepeatedCompositeFieldContainer[Global___StateRecord]:
         """The records, each key once in a block, in no particular order."""
 
     def __init__(
         self,
         *,
-        records: collections.abc.Iterable[global___StateRecord] | None = ...,
+        records: _abc.Iterable[Global___StateRecord] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["records", b"records"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["records", b"records"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ChangedRecords = ChangedRecords
+Global___ChangedRecords: _TypeAlias = ChangedRecords  # noqa: Y015
 
-@typing.final
-class BlockPart(google.protobuf.message.Message):
+@_typing.final
+class BlockPart(_message.Message):
     """A block, or a part of one that changed more records than fit into a message."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEADER_FIELD_NUMBER: builtins.int
-    BODY_FIELD_NUMBER: builtins.int
-    CHANGES_FIELD_NUMBER: builtins.int
-    CONTINUED_FIELD_NUMBER: builtins.int
-    header: builtins.bytes
+    HEADER_FIELD_NUMBER: _builtins.int
+    BODY_FIELD_NUMBER: _builtins.int
+    CHANGES_FIELD_NUMBER: _builtins.int
+    CONTINUED_FIELD_NUMBER: _builtins.int
+    header: _builtins.bytes
     """The header's bytes. Empty in every part of a block but the first."""
-    continued: builtins.bool
+    continued: _builtins.bool
     """Whether the next part, which begins the next message, has more records of the same block."""
-    @property
-    def body(self) -> global___CertifiedBody:
+    @_builtins.property
+    def body(self) -> Global___CertifiedBody:
         """Only in a block's first part. Absent there: this node has pruned the body."""
 
-    @property
-    def changes(self) -> global___ChangedRecords:
+    @_builtins.property
+    def changes(self) -> Global___ChangedRecords:
         """Absent: this node no longer has the records that the block changed."""
 
     def __init__(
         self,
         *,
-        header: builtins.bytes = ...,
-        body: global___CertifiedBody | None = ...,
-        changes: global___ChangedRecords | None = ...,
-        continued: builtins.bool = ...,
+        header: _builtins.bytes = ...,
+        body: Global___CertifiedBody | None = ...,
+        changes: Global___ChangedRecords | None = ...,
+        continued: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["body", b"body", "changes", b"changes"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["body", b"body", "changes", b"changes", "continued", b"continued", "header", b"header"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["body", b"body", "changes", b"changes"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["body", b"body", "changes", b"changes", "continued", b"continued", "header", b"header"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___BlockPart = BlockPart
+Global___BlockPart: _TypeAlias = BlockPart  # noqa: Y015
 
-@typing.final
-class StreamCertifiedBlocksRequest(google.protobuf.message.Message):
+@_typing.final
+class StreamCertifiedBlocksRequest(_message.Message):
     """Asks for certified blocks."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    FROM_HEIGHT_FIELD_NUMBER: builtins.int
-    from_height: builtins.int
+    FROM_HEIGHT_FIELD_NUMBER: _builtins.int
+    from_height: _builtins.int
     """The first height wanted; 0 is genesis."""
     def __init__(
         self,
         *,
-        from_height: builtins.int = ...,
+        from_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["from_height", b"from_height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["from_height", b"from_height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StreamCertifiedBlocksRequest = StreamCertifiedBlocksRequest
+Global___StreamCertifiedBlocksRequest: _TypeAlias = StreamCertifiedBlocksRequest  # noqa: Y015
 
-@typing.final
-class StreamCertifiedBlocksResponse(google.protobuf.message.Message):
+@_typing.final
+class StreamCertifiedBlocksResponse(_message.Message):
     """The next blocks: at most 1,000, and about 1 MiB besides the body of the last one."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PARTS_FIELD_NUMBER: builtins.int
-    CERTIFIED_HEIGHT_FIELD_NUMBER: builtins.int
-    CHECKPOINT_FIELD_NUMBER: builtins.int
-    certified_height: builtins.int
+    PARTS_FIELD_NUMBER: _builtins.int
+    CERTIFIED_HEIGHT_FIELD_NUMBER: _builtins.int
+    CHECKPOINT_FIELD_NUMBER: _builtins.int
+    certified_height: _builtins.int
     """The newest height that this node has executed and knows to be certified. No block here is newer."""
-    checkpoint: builtins.bytes
+    checkpoint: _builtins.bytes
     """Only if all blocks up to `certified_height` have now been sent: that head as transparency-log
     clients want it, a signed note with the line of this node's log key before the cosignatures.
     """
-    @property
-    def parts(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___BlockPart]:
+    @_builtins.property
+    def parts(self) -> _containers.RepeatedCompositeFieldContainer[Global___BlockPart]:
         """The blocks in order of height, without a gap."""
 
     def __init__(
         self,
         *,
-        parts: collections.abc.Iterable[global___BlockPart] | None = ...,
-        certified_height: builtins.int = ...,
-        checkpoint: builtins.bytes = ...,
+        parts: _abc.Iterable[Global___BlockPart] | None = ...,
+        certified_height: _builtins.int = ...,
+        checkpoint: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["certified_height", b"certified_height", "checkpoint", b"checkpoint", "parts", b"parts"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certified_height", b"certified_height", "checkpoint", b"checkpoint", "parts", b"parts"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StreamCertifiedBlocksResponse = StreamCertifiedBlocksResponse
+Global___StreamCertifiedBlocksResponse: _TypeAlias = StreamCertifiedBlocksResponse  # noqa: Y015
 
-@typing.final
-class StreamStateRequest(google.protobuf.message.Message):
+@_typing.final
+class StreamStateRequest(_message.Message):
     """Asks for the state."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
     def __init__(
         self,
     ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StreamStateRequest = StreamStateRequest
+Global___StreamStateRequest: _TypeAlias = StreamStateRequest  # noqa: Y015
 
-@typing.final
-class StreamStateResponse(google.protobuf.message.Message):
+@_typing.final
+class StreamStateResponse(_message.Message):
     """The next records of the state, about 1 MiB of them. The state is whole when the stream ends with OK."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    RECORDS_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    RECORDS_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The block after which this is the state; the same in every message. It is the newest that the
     node had executed when the call began, and is certified before the first message is sent.
     """
-    @property
-    def records(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___StateRecord]:
+    @_builtins.property
+    def records(self) -> _containers.RepeatedCompositeFieldContainer[Global___StateRecord]:
         """The records, ascending by key."""
 
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
-        records: collections.abc.Iterable[global___StateRecord] | None = ...,
+        height: _builtins.int = ...,
+        records: _abc.Iterable[Global___StateRecord] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "records", b"records"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "records", b"records"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StreamStateResponse = StreamStateResponse
+Global___StreamStateResponse: _TypeAlias = StreamStateResponse  # noqa: Y015
 
-@typing.final
-class ConfirmArchivedRequest(google.protobuf.message.Message):
+@_typing.final
+class ConfirmArchivedRequest(_message.Message):
     """Confirms what an archive holds."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    HEADER_HASH_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    HEADER_HASH_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The caller has stored every body that this node gave it, up to and including this height."""
-    header_hash: builtins.bytes
+    header_hash: _builtins.bytes
     """The hash of that block's header, 32 bytes. If this node has another block there, as after a
     recovery, the answer is BAD_REQUEST.
     """
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
-        header_hash: builtins.bytes = ...,
+        height: _builtins.int = ...,
+        header_hash: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["header_hash", b"header_hash", "height", b"height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["header_hash", b"header_hash", "height", b"height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ConfirmArchivedRequest = ConfirmArchivedRequest
+Global___ConfirmArchivedRequest: _TypeAlias = ConfirmArchivedRequest  # noqa: Y015
 
-@typing.final
-class ConfirmArchivedResponse(google.protobuf.message.Message):
+@_typing.final
+class ConfirmArchivedResponse(_message.Message):
     """The answer to a confirmation."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    AWAITED_FIELD_NUMBER: builtins.int
-    awaited: builtins.bool
+    AWAITED_FIELD_NUMBER: _builtins.int
+    awaited: _builtins.bool
     """Whether this node's pruning waits for the caller."""
     def __init__(
         self,
         *,
-        awaited: builtins.bool = ...,
+        awaited: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["awaited", b"awaited"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["awaited", b"awaited"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ConfirmArchivedResponse = ConfirmArchivedResponse
+Global___ConfirmArchivedResponse: _TypeAlias = ConfirmArchivedResponse  # noqa: Y015

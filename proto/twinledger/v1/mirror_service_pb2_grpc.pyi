@@ -3,19 +3,28 @@
 isort:skip_file
 What a mirror takes from its node: certified blocks, the records that they changed, the state."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.mirror_service_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import mirror_service_pb2 as _mirror_service_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class MirrorServiceStub:
     """Feeds a mirror. For admins and auditors, who may read everything. Nothing here is a proof: the
@@ -23,101 +32,84 @@ class MirrorServiceStub:
     Records are this node's word until the caller recomputes a header's state root from them.
     """
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    StreamCertifiedBlocks: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksRequest,
-        twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> MirrorServiceAsyncStub: ...
+    StreamCertifiedBlocks: _grpc.UnaryStreamMultiCallable[_mirror_service_pb2.StreamCertifiedBlocksRequest, _mirror_service_pb2.StreamCertifiedBlocksResponse]
     """Certified blocks in order, following the chain without end. The first message comes at once,
     even if it has no block. It ends with PRUNED if the node drops a block's records between two of
     its parts: ask for that block again.
     """
-
-    StreamState: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.mirror_service_pb2.StreamStateRequest,
-        twinledger.v1.mirror_service_pb2.StreamStateResponse,
-    ]
+    StreamState: _grpc.UnaryStreamMultiCallable[_mirror_service_pb2.StreamStateRequest, _mirror_service_pb2.StreamStateResponse]
     """The whole state after one certified block. A node serves two of these at a time (OVERLOADED),
     and ends one whose caller is too slow, also with OVERLOADED.
     """
-
-    ConfirmArchived: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.mirror_service_pb2.ConfirmArchivedRequest,
-        twinledger.v1.mirror_service_pb2.ConfirmArchivedResponse,
-    ]
+    ConfirmArchived: _grpc.UnaryUnaryMultiCallable[_mirror_service_pb2.ConfirmArchivedRequest, _mirror_service_pb2.ConfirmArchivedResponse]
     """Confirms that the caller has durably stored the bodies of blocks, so that the node may prune
     them. It has an effect only if the node's configuration names the caller as its archive. Repeat
     it at least once a minute: a node that starts prunes nothing until it has a confirmation.
     """
 
-class MirrorServiceAsyncStub:
+@_typing.type_check_only
+class MirrorServiceAsyncStub(MirrorServiceStub):
     """Feeds a mirror. For admins and auditors, who may read everything. Nothing here is a proof: the
     caller checks headers against a certified head (LedgerService.Prove) and bodies against headers.
     Records are this node's word until the caller recomputes a header's state root from them.
     """
 
-    StreamCertifiedBlocks: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksRequest,
-        twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    StreamCertifiedBlocks: _aio.UnaryStreamMultiCallable[_mirror_service_pb2.StreamCertifiedBlocksRequest, _mirror_service_pb2.StreamCertifiedBlocksResponse]  # type: ignore[assignment]
     """Certified blocks in order, following the chain without end. The first message comes at once,
     even if it has no block. It ends with PRUNED if the node drops a block's records between two of
     its parts: ask for that block again.
     """
-
-    StreamState: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.mirror_service_pb2.StreamStateRequest,
-        twinledger.v1.mirror_service_pb2.StreamStateResponse,
-    ]
+    StreamState: _aio.UnaryStreamMultiCallable[_mirror_service_pb2.StreamStateRequest, _mirror_service_pb2.StreamStateResponse]  # type: ignore[assignment]
     """The whole state after one certified block. A node serves two of these at a time (OVERLOADED),
     and ends one whose caller is too slow, also with OVERLOADED.
     """
-
-    ConfirmArchived: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.mirror_service_pb2.ConfirmArchivedRequest,
-        twinledger.v1.mirror_service_pb2.ConfirmArchivedResponse,
-    ]
+    ConfirmArchived: _aio.UnaryUnaryMultiCallable[_mirror_service_pb2.ConfirmArchivedRequest, _mirror_service_pb2.ConfirmArchivedResponse]  # type: ignore[assignment]
     """Confirms that the caller has durably stored the bodies of blocks, so that the node may prune
     them. It has an effect only if the node's configuration names the caller as its archive. Repeat
     it at least once a minute: a node that starts prunes nothing until it has a confirmation.
     """
 
-class MirrorServiceServicer(metaclass=abc.ABCMeta):
+class MirrorServiceServicer(metaclass=_abc_1.ABCMeta):
     """Feeds a mirror. For admins and auditors, who may read everything. Nothing here is a proof: the
     caller checks headers against a certified head (LedgerService.Prove) and bodies against headers.
     Records are this node's word until the caller recomputes a header's state root from them.
     """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def StreamCertifiedBlocks(
         self,
-        request: twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksRequest,
+        request: _mirror_service_pb2.StreamCertifiedBlocksRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksResponse], collections.abc.AsyncIterator[twinledger.v1.mirror_service_pb2.StreamCertifiedBlocksResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_mirror_service_pb2.StreamCertifiedBlocksResponse], _abc.AsyncIterator[_mirror_service_pb2.StreamCertifiedBlocksResponse]]:
         """Certified blocks in order, following the chain without end. The first message comes at once,
         even if it has no block. It ends with PRUNED if the node drops a block's records between two of
         its parts: ask for that block again.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def StreamState(
         self,
-        request: twinledger.v1.mirror_service_pb2.StreamStateRequest,
+        request: _mirror_service_pb2.StreamStateRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.mirror_service_pb2.StreamStateResponse], collections.abc.AsyncIterator[twinledger.v1.mirror_service_pb2.StreamStateResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_mirror_service_pb2.StreamStateResponse], _abc.AsyncIterator[_mirror_service_pb2.StreamStateResponse]]:
         """The whole state after one certified block. A node serves two of these at a time (OVERLOADED),
         and ends one whose caller is too slow, also with OVERLOADED.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ConfirmArchived(
         self,
-        request: twinledger.v1.mirror_service_pb2.ConfirmArchivedRequest,
+        request: _mirror_service_pb2.ConfirmArchivedRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.mirror_service_pb2.ConfirmArchivedResponse, collections.abc.Awaitable[twinledger.v1.mirror_service_pb2.ConfirmArchivedResponse]]:
+    ) -> _typing.Union[_mirror_service_pb2.ConfirmArchivedResponse, _abc.Awaitable[_mirror_service_pb2.ConfirmArchivedResponse]]:
         """Confirms that the caller has durably stored the bodies of blocks, so that the node may prune
         them. It has an effect only if the node's configuration names the caller as its archive. Repeat
         it at least once a minute: a node that starts prunes nothing until it has a confirmation.
         """
 
-def add_MirrorServiceServicer_to_server(servicer: MirrorServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_MirrorServiceServicer_to_server(servicer: MirrorServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

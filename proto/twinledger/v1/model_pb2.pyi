@@ -5,459 +5,518 @@ Models: the types of twins. A client translates a DTDL interface into a Model, s
 parser is part of consensus.
 """
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.value_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import value_pb2 as _value_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class RegisterModel(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class RegisterModel(_message.Message):
     """Registers a model for ever. Its parents and the models of its components must be registered."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MODEL_FIELD_NUMBER: builtins.int
-    @property
-    def model(self) -> global___Model:
+    MODEL_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def model(self) -> Global___Model:
         """The model."""
 
     def __init__(
         self,
         *,
-        model: global___Model | None = ...,
+        model: Global___Model | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["model", b"model"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["model", b"model"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["model", b"model"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["model", b"model"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RegisterModel = RegisterModel
+Global___RegisterModel: _TypeAlias = RegisterModel  # noqa: Y015
 
-@typing.final
-class Model(google.protobuf.message.Message):
+@_typing.final
+class Model(_message.Message):
     """One DTDL interface, without what it inherits. An interface that was written inside another is a
     Model of its own.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    ID_FIELD_NUMBER: builtins.int
-    DTDL_VERSION_FIELD_NUMBER: builtins.int
-    EXTENDS_FIELD_NUMBER: builtins.int
-    CONTENTS_FIELD_NUMBER: builtins.int
-    SCHEMAS_FIELD_NUMBER: builtins.int
-    LABELS_FIELD_NUMBER: builtins.int
-    id: builtins.str
+    ID_FIELD_NUMBER: _builtins.int
+    DTDL_VERSION_FIELD_NUMBER: _builtins.int
+    EXTENDS_FIELD_NUMBER: _builtins.int
+    CONTENTS_FIELD_NUMBER: _builtins.int
+    SCHEMAS_FIELD_NUMBER: _builtins.int
+    LABELS_FIELD_NUMBER: _builtins.int
+    id: _builtins.str
     """Its DTMI, for example dtmi:maker:Pump;1."""
-    dtdl_version: builtins.int
+    dtdl_version: _builtins.int
     """The version of DTDL that it was written in: 2 or 3."""
-    @property
-    def extends(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def extends(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The ids of the models whose contents it inherits."""
 
-    @property
-    def contents(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Content]:
+    @_builtins.property
+    def contents(self) -> _containers.RepeatedCompositeFieldContainer[Global___Content]:
         """Its own contents, no name twice."""
 
-    @property
-    def schemas(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ComplexSchema]:
+    @_builtins.property
+    def schemas(self) -> _containers.RepeatedCompositeFieldContainer[Global___ComplexSchema]:
         """The complex schemas of its contents. Each refers only to those before it."""
 
-    @property
-    def labels(self) -> global___Labels:
+    @_builtins.property
+    def labels(self) -> Global___Labels:
         """Its name and description for people."""
 
     def __init__(
         self,
         *,
-        id: builtins.str = ...,
-        dtdl_version: builtins.int = ...,
-        extends: collections.abc.Iterable[builtins.str] | None = ...,
-        contents: collections.abc.Iterable[global___Content] | None = ...,
-        schemas: collections.abc.Iterable[global___ComplexSchema] | None = ...,
-        labels: global___Labels | None = ...,
+        id: _builtins.str = ...,
+        dtdl_version: _builtins.int = ...,
+        extends: _abc.Iterable[_builtins.str] | None = ...,
+        contents: _abc.Iterable[Global___Content] | None = ...,
+        schemas: _abc.Iterable[Global___ComplexSchema] | None = ...,
+        labels: Global___Labels | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["labels", b"labels"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["contents", b"contents", "dtdl_version", b"dtdl_version", "extends", b"extends", "id", b"id", "labels", b"labels", "schemas", b"schemas"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["labels", b"labels"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["contents", b"contents", "dtdl_version", b"dtdl_version", "extends", b"extends", "id", b"id", "labels", b"labels", "schemas", b"schemas"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Model = Model
+Global___Model: _TypeAlias = Model  # noqa: Y015
 
-@typing.final
-class Labels(google.protobuf.message.Message):
+@_typing.final
+class Labels(_message.Message):
     """Texts for people. They decide nothing."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    DISPLAY_NAME_FIELD_NUMBER: builtins.int
-    DESCRIPTION_FIELD_NUMBER: builtins.int
-    @property
-    def display_name(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___LocalText]:
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    DESCRIPTION_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def display_name(self) -> _containers.RepeatedCompositeFieldContainer[Global___LocalText]:
         """The display name in each language, languages strictly ascending."""
 
-    @property
-    def description(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___LocalText]:
+    @_builtins.property
+    def description(self) -> _containers.RepeatedCompositeFieldContainer[Global___LocalText]:
         """The description in each language, languages strictly ascending."""
 
     def __init__(
         self,
         *,
-        display_name: collections.abc.Iterable[global___LocalText] | None = ...,
-        description: collections.abc.Iterable[global___LocalText] | None = ...,
+        display_name: _abc.Iterable[Global___LocalText] | None = ...,
+        description: _abc.Iterable[Global___LocalText] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["description", b"description", "display_name", b"display_name"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["description", b"description", "display_name", b"display_name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Labels = Labels
+Global___Labels: _TypeAlias = Labels  # noqa: Y015
 
-@typing.final
-class LocalText(google.protobuf.message.Message):
+@_typing.final
+class LocalText(_message.Message):
     """A text in one language."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    LANGUAGE_FIELD_NUMBER: builtins.int
-    TEXT_FIELD_NUMBER: builtins.int
-    language: builtins.str
+    LANGUAGE_FIELD_NUMBER: _builtins.int
+    TEXT_FIELD_NUMBER: _builtins.int
+    language: _builtins.str
     """The language, for example en or de-CH."""
-    text: builtins.str
+    text: _builtins.str
     """The text."""
     def __init__(
         self,
         *,
-        language: builtins.str = ...,
-        text: builtins.str = ...,
+        language: _builtins.str = ...,
+        text: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["language", b"language", "text", b"text"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["language", b"language", "text", b"text"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___LocalText = LocalText
+Global___LocalText: _TypeAlias = LocalText  # noqa: Y015
 
-@typing.final
-class Content(google.protobuf.message.Message):
+@_typing.final
+class Content(_message.Message):
     """One named part of a model. Exactly one kind is set."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    LABELS_FIELD_NUMBER: builtins.int
-    TELEMETRY_FIELD_NUMBER: builtins.int
-    COMMAND_FIELD_NUMBER: builtins.int
-    RELATIONSHIP_FIELD_NUMBER: builtins.int
-    COMPONENT_FIELD_NUMBER: builtins.int
-    PROPERTY_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    LABELS_FIELD_NUMBER: _builtins.int
+    TELEMETRY_FIELD_NUMBER: _builtins.int
+    COMMAND_FIELD_NUMBER: _builtins.int
+    RELATIONSHIP_FIELD_NUMBER: _builtins.int
+    COMPONENT_FIELD_NUMBER: _builtins.int
+    PROPERTY_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Its name."""
-    component: builtins.str
+    component: _builtins.str
     """A component: the id of the model whose contents lie below this name."""
-    @property
-    def labels(self) -> global___Labels:
+    @_builtins.property
+    def labels(self) -> Global___Labels:
         """Its display name and description."""
 
-    @property
-    def telemetry(self) -> global___Quantity:
+    @_builtins.property
+    def telemetry(self) -> Global___Quantity:
         """A series of samples."""
 
-    @property
-    def command(self) -> global___CommandContent:
+    @_builtins.property
+    def command(self) -> Global___CommandContent:
         """A command."""
 
-    @property
-    def relationship(self) -> global___RelationshipContent:
+    @_builtins.property
+    def relationship(self) -> Global___RelationshipContent:
         """A relationship."""
 
-    @property
-    def property(self) -> global___PropertyContent:
+    @_builtins.property
+    def property(self) -> Global___PropertyContent:
         """A property. It stands last because in Python's stubs its name hides the decorator."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        labels: global___Labels | None = ...,
-        telemetry: global___Quantity | None = ...,
-        command: global___CommandContent | None = ...,
-        relationship: global___RelationshipContent | None = ...,
-        component: builtins.str = ...,
-        property: global___PropertyContent | None = ...,
+        name: _builtins.str = ...,
+        labels: Global___Labels | None = ...,
+        telemetry: Global___Quantity | None = ...,
+        command: Global___CommandContent | None = ...,
+        relationship: Global___RelationshipContent | None = ...,
+        component: _builtins.str = ...,
+        property: Global___PropertyContent | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["command", b"command", "component", b"component", "kind", b"kind", "labels", b"labels", "property", b"property", "relationship", b"relationship", "telemetry", b"telemetry"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["command", b"command", "component", b"component", "kind", b"kind", "labels", b"labels", "name", b"name", "property", b"property", "relationship", b"relationship", "telemetry", b"telemetry"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["telemetry", "command", "relationship", "component", "property"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["command", b"command", "component", b"component", "kind", b"kind", "labels", b"labels", "property", b"property", "relationship", b"relationship", "telemetry", b"telemetry"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["command", b"command", "component", b"component", "kind", b"kind", "labels", b"labels", "name", b"name", "property", b"property", "relationship", b"relationship", "telemetry", b"telemetry"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_kind: _TypeAlias = _typing.Literal["telemetry", "command", "relationship", "component", "property"]  # noqa: Y015
+    _WhichOneofArgType_kind: _TypeAlias = _typing.Literal["kind", b"kind"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_kind) -> _WhichOneofReturnType_kind | None: ...
 
-global___Content = Content
+Global___Content: _TypeAlias = Content  # noqa: Y015
 
-@typing.final
-class Quantity(google.protobuf.message.Message):
+@_typing.final
+class Quantity(_message.Message):
     """A schema with the meaning and unit of its values."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SCHEMA_FIELD_NUMBER: builtins.int
-    SEMANTIC_TYPE_FIELD_NUMBER: builtins.int
-    UNIT_FIELD_NUMBER: builtins.int
-    semantic_type: builtins.str
+    SCHEMA_FIELD_NUMBER: _builtins.int
+    SEMANTIC_TYPE_FIELD_NUMBER: _builtins.int
+    UNIT_FIELD_NUMBER: _builtins.int
+    semantic_type: _builtins.str
     """The semantic type, for example Temperature. Empty: none."""
-    unit: builtins.str
+    unit: _builtins.str
     """The unit, for example degreeCelsius. Empty: none."""
-    @property
-    def schema(self) -> global___Schema:
+    @_builtins.property
+    def schema(self) -> Global___Schema:
         """The schema."""
 
     def __init__(
         self,
         *,
-        schema: global___Schema | None = ...,
-        semantic_type: builtins.str = ...,
-        unit: builtins.str = ...,
+        schema: Global___Schema | None = ...,
+        semantic_type: _builtins.str = ...,
+        unit: _builtins.str = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["schema", b"schema"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["schema", b"schema", "semantic_type", b"semantic_type", "unit", b"unit"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["schema", b"schema"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["schema", b"schema", "semantic_type", b"semantic_type", "unit", b"unit"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Quantity = Quantity
+Global___Quantity: _TypeAlias = Quantity  # noqa: Y015
 
-@typing.final
-class PropertyContent(google.protobuf.message.Message):
+@_typing.final
+class PropertyContent(_message.Message):
     """A property."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    QUANTITY_FIELD_NUMBER: builtins.int
-    WRITABLE_FIELD_NUMBER: builtins.int
-    writable: builtins.bool
+    QUANTITY_FIELD_NUMBER: _builtins.int
+    WRITABLE_FIELD_NUMBER: _builtins.int
+    writable: _builtins.bool
     """Whether it may have a desired value."""
-    @property
-    def quantity(self) -> global___Quantity:
+    @_builtins.property
+    def quantity(self) -> Global___Quantity:
         """Its values."""
 
     def __init__(
         self,
         *,
-        quantity: global___Quantity | None = ...,
-        writable: builtins.bool = ...,
+        quantity: Global___Quantity | None = ...,
+        writable: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["quantity", b"quantity"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["quantity", b"quantity", "writable", b"writable"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["quantity", b"quantity"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["quantity", b"quantity", "writable", b"writable"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___PropertyContent = PropertyContent
+Global___PropertyContent: _TypeAlias = PropertyContent  # noqa: Y015
 
-@typing.final
-class CommandContent(google.protobuf.message.Message):
+@_typing.final
+class CommandContent(_message.Message):
     """A command."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    REQUEST_FIELD_NUMBER: builtins.int
-    RESPONSE_FIELD_NUMBER: builtins.int
-    @property
-    def request(self) -> global___Field:
+    REQUEST_FIELD_NUMBER: _builtins.int
+    RESPONSE_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def request(self) -> Global___Field:
         """The value that a request carries. Absent: none."""
 
-    @property
-    def response(self) -> global___Field:
+    @_builtins.property
+    def response(self) -> Global___Field:
         """The value that an answer carries. Absent: none."""
 
     def __init__(
         self,
         *,
-        request: global___Field | None = ...,
-        response: global___Field | None = ...,
+        request: Global___Field | None = ...,
+        response: Global___Field | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["request", b"request", "response", b"response"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["request", b"request", "response", b"response"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["request", b"request", "response", b"response"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["request", b"request", "response", b"response"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___CommandContent = CommandContent
+Global___CommandContent: _TypeAlias = CommandContent  # noqa: Y015
 
-@typing.final
-class RelationshipContent(google.protobuf.message.Message):
+@_typing.final
+class RelationshipContent(_message.Message):
     """A relationship."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TARGET_FIELD_NUMBER: builtins.int
-    MAX_MULTIPLICITY_FIELD_NUMBER: builtins.int
-    PROPERTIES_FIELD_NUMBER: builtins.int
-    target: builtins.str
+    TARGET_FIELD_NUMBER: _builtins.int
+    MAX_MULTIPLICITY_FIELD_NUMBER: _builtins.int
+    PROPERTIES_FIELD_NUMBER: _builtins.int
+    target: _builtins.str
     """The id of the model that its targets have or extend; it need not be registered. Empty: any."""
-    max_multiplicity: builtins.int
+    max_multiplicity: _builtins.int
     """The most targets that one twin may have under this name. 0: no limit of its own."""
-    @property
-    def properties(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Field]:
+    @_builtins.property
+    def properties(self) -> _containers.RepeatedCompositeFieldContainer[Global___Field]:
         """The properties that the document declares for it."""
 
     def __init__(
         self,
         *,
-        target: builtins.str = ...,
-        max_multiplicity: builtins.int = ...,
-        properties: collections.abc.Iterable[global___Field] | None = ...,
+        target: _builtins.str = ...,
+        max_multiplicity: _builtins.int = ...,
+        properties: _abc.Iterable[Global___Field] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["max_multiplicity", b"max_multiplicity", "properties", b"properties", "target", b"target"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["max_multiplicity", b"max_multiplicity", "properties", b"properties", "target", b"target"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RelationshipContent = RelationshipContent
+Global___RelationshipContent: _TypeAlias = RelationshipContent  # noqa: Y015
 
-@typing.final
-class Field(google.protobuf.message.Message):
+@_typing.final
+class Field(_message.Message):
     """A named value: a field of an object, or the request or response of a command."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    QUANTITY_FIELD_NUMBER: builtins.int
-    LABELS_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    QUANTITY_FIELD_NUMBER: _builtins.int
+    LABELS_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Its name."""
-    @property
-    def quantity(self) -> global___Quantity:
+    @_builtins.property
+    def quantity(self) -> Global___Quantity:
         """Its values."""
 
-    @property
-    def labels(self) -> global___Labels:
+    @_builtins.property
+    def labels(self) -> Global___Labels:
         """Its display name and description."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        quantity: global___Quantity | None = ...,
-        labels: global___Labels | None = ...,
+        name: _builtins.str = ...,
+        quantity: Global___Quantity | None = ...,
+        labels: Global___Labels | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["labels", b"labels", "quantity", b"quantity"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["labels", b"labels", "name", b"name", "quantity", b"quantity"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["labels", b"labels", "quantity", b"quantity"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["labels", b"labels", "name", b"name", "quantity", b"quantity"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Field = Field
+Global___Field: _TypeAlias = Field  # noqa: Y015
 
-@typing.final
-class Schema(google.protobuf.message.Message):
+@_typing.final
+class Schema(_message.Message):
     """The type of a value. Exactly one kind is set."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    STANDARD_FIELD_NUMBER: builtins.int
-    COMPLEX_FIELD_NUMBER: builtins.int
-    standard: builtins.str
+    STANDARD_FIELD_NUMBER: _builtins.int
+    COMPLEX_FIELD_NUMBER: _builtins.int
+    standard: _builtins.str
     """A primitive or geospatial schema by its DTDL term, for example double, dateTime or point."""
-    complex: builtins.int
+    complex: _builtins.int
     """A position in the model's `schemas`, from 0."""
     def __init__(
         self,
         *,
-        standard: builtins.str = ...,
-        complex: builtins.int = ...,
+        standard: _builtins.str = ...,
+        complex: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["complex", b"complex", "kind", b"kind", "standard", b"standard"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["complex", b"complex", "kind", b"kind", "standard", b"standard"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["standard", "complex"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["complex", b"complex", "kind", b"kind", "standard", b"standard"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["complex", b"complex", "kind", b"kind", "standard", b"standard"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_kind: _TypeAlias = _typing.Literal["standard", "complex"]  # noqa: Y015
+    _WhichOneofArgType_kind: _TypeAlias = _typing.Literal["kind", b"kind"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_kind) -> _WhichOneofReturnType_kind | None: ...
 
-global___Schema = Schema
+Global___Schema: _TypeAlias = Schema  # noqa: Y015
 
-@typing.final
-class ComplexSchema(google.protobuf.message.Message):
+@_typing.final
+class ComplexSchema(_message.Message):
     """An array, enum, map or object. Exactly one kind is set."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    ARRAY_FIELD_NUMBER: builtins.int
-    ENUM_FIELD_NUMBER: builtins.int
-    MAP_FIELD_NUMBER: builtins.int
-    OBJECT_FIELD_NUMBER: builtins.int
-    @property
-    def array(self) -> global___Schema:
+    ARRAY_FIELD_NUMBER: _builtins.int
+    ENUM_FIELD_NUMBER: _builtins.int
+    MAP_FIELD_NUMBER: _builtins.int
+    OBJECT_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def array(self) -> Global___Schema:
         """A list of such items."""
 
-    @property
-    def enum(self) -> global___EnumSchema:
+    @_builtins.property
+    def enum(self) -> Global___EnumSchema:
         """One of some values."""
 
-    @property
-    def map(self) -> global___Quantity:
+    @_builtins.property
+    def map(self) -> Global___Quantity:
         """A map from any text to such values."""
 
-    @property
-    def object(self) -> global___ObjectSchema:
+    @_builtins.property
+    def object(self) -> Global___ObjectSchema:
         """A map with some of these fields."""
 
     def __init__(
         self,
         *,
-        array: global___Schema | None = ...,
-        enum: global___EnumSchema | None = ...,
-        map: global___Quantity | None = ...,
-        object: global___ObjectSchema | None = ...,
+        array: Global___Schema | None = ...,
+        enum: Global___EnumSchema | None = ...,
+        map: Global___Quantity | None = ...,
+        object: Global___ObjectSchema | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["array", b"array", "enum", b"enum", "kind", b"kind", "map", b"map", "object", b"object"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["array", b"array", "enum", b"enum", "kind", b"kind", "map", b"map", "object", b"object"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["array", "enum", "map", "object"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["array", b"array", "enum", b"enum", "kind", b"kind", "map", b"map", "object", b"object"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["array", b"array", "enum", b"enum", "kind", b"kind", "map", b"map", "object", b"object"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_kind: _TypeAlias = _typing.Literal["array", "enum", "map", "object"]  # noqa: Y015
+    _WhichOneofArgType_kind: _TypeAlias = _typing.Literal["kind", b"kind"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_kind) -> _WhichOneofReturnType_kind | None: ...
 
-global___ComplexSchema = ComplexSchema
+Global___ComplexSchema: _TypeAlias = ComplexSchema  # noqa: Y015
 
-@typing.final
-class EnumSchema(google.protobuf.message.Message):
+@_typing.final
+class EnumSchema(_message.Message):
     """The values of an enum."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    VALUES_FIELD_NUMBER: builtins.int
-    @property
-    def values(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___EnumValue]:
+    VALUES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def values(self) -> _containers.RepeatedCompositeFieldContainer[Global___EnumValue]:
         """Its values, all ints or all strings; no name and no value twice."""
 
     def __init__(
         self,
         *,
-        values: collections.abc.Iterable[global___EnumValue] | None = ...,
+        values: _abc.Iterable[Global___EnumValue] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["values", b"values"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["values", b"values"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___EnumSchema = EnumSchema
+Global___EnumSchema: _TypeAlias = EnumSchema  # noqa: Y015
 
-@typing.final
-class EnumValue(google.protobuf.message.Message):
+@_typing.final
+class EnumValue(_message.Message):
     """One value of an enum."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    LABELS_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    LABELS_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Its name."""
-    @property
-    def value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def value(self) -> _value_pb2.Value:
         """The value that twins hold."""
 
-    @property
-    def labels(self) -> global___Labels:
+    @_builtins.property
+    def labels(self) -> Global___Labels:
         """Its display name and description."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        value: twinledger.v1.value_pb2.Value | None = ...,
-        labels: global___Labels | None = ...,
+        name: _builtins.str = ...,
+        value: _value_pb2.Value | None = ...,
+        labels: Global___Labels | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["labels", b"labels", "value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["labels", b"labels", "name", b"name", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["labels", b"labels", "value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["labels", b"labels", "name", b"name", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___EnumValue = EnumValue
+Global___EnumValue: _TypeAlias = EnumValue  # noqa: Y015
 
-@typing.final
-class ObjectSchema(google.protobuf.message.Message):
+@_typing.final
+class ObjectSchema(_message.Message):
     """The fields of an object."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    FIELDS_FIELD_NUMBER: builtins.int
-    @property
-    def fields(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Field]:
+    FIELDS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def fields(self) -> _containers.RepeatedCompositeFieldContainer[Global___Field]:
         """Its fields, no name twice."""
 
     def __init__(
         self,
         *,
-        fields: collections.abc.Iterable[global___Field] | None = ...,
+        fields: _abc.Iterable[Global___Field] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["fields", b"fields"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["fields", b"fields"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ObjectSchema = ObjectSchema
+Global___ObjectSchema: _TypeAlias = ObjectSchema  # noqa: Y015

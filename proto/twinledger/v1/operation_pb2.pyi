@@ -3,37 +3,37 @@
 isort:skip_file
 Operations: the changes that a transaction requests."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.internal.enum_type_wrapper
-import google.protobuf.message
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from twinledger.v1 import access_pb2 as _access_pb2
+from twinledger.v1 import content_pb2 as _content_pb2
+from twinledger.v1 import custody_pb2 as _custody_pb2
+from twinledger.v1 import governance_pb2 as _governance_pb2
+from twinledger.v1 import model_pb2 as _model_pb2
+from twinledger.v1 import private_series_pb2 as _private_series_pb2
+from twinledger.v1 import rule_pb2 as _rule_pb2
+from twinledger.v1 import telemetry_pb2 as _telemetry_pb2
+from twinledger.v1 import value_pb2 as _value_pb2
+import builtins as _builtins
 import sys
-import twinledger.v1.access_pb2
-import twinledger.v1.content_pb2
-import twinledger.v1.custody_pb2
-import twinledger.v1.governance_pb2
-import twinledger.v1.model_pb2
-import twinledger.v1.private_series_pb2
-import twinledger.v1.rule_pb2
-import twinledger.v1.telemetry_pb2
-import twinledger.v1.value_pb2
-import typing
+import typing as _typing
 
-if sys.version_info >= (3, 10):
-    import typing as typing_extensions
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
 else:
-    import typing_extensions
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+DESCRIPTOR: _descriptor.FileDescriptor
 
 class _Section:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _SectionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Section.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _SectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Section.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     SECTION_UNSPECIFIED: _Section.ValueType  # 0
     """Reads as reported."""
     SECTION_REPORTED: _Section.ValueType  # 1
@@ -50,14 +50,14 @@ SECTION_REPORTED: Section.ValueType  # 1
 """The thing's actual state, as its devices report it."""
 SECTION_DESIRED: Section.ValueType  # 2
 """The state that the thing should have."""
-global___Section = Section
+Global___Section: _TypeAlias = Section  # noqa: Y015
 
 class _Role:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _RoleEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Role.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _RoleEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Role.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     ROLE_UNSPECIFIED: _Role.ValueType  # 0
     """Invalid; the ledger refuses it."""
     ROLE_ADMIN: _Role.ValueType  # 1
@@ -86,730 +86,780 @@ ROLE_AUDITOR: Role.ValueType  # 4
 """Reads, never writes."""
 ROLE_DELEGATE: Role.ValueType  # 5
 """Protocol 2. An operator who also votes and accepts rules, but manages no keys and no nodes."""
-global___Role = Role
+Global___Role: _TypeAlias = Role  # noqa: Y015
 
-@typing.final
-class Operation(google.protobuf.message.Message):
+@_typing.final
+class Operation(_message.Message):
     """One operation. Exactly one kind is set. All operations of a transaction succeed or fail together."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CREATE_TWIN_FIELD_NUMBER: builtins.int
-    UPDATE_TWIN_FIELD_NUMBER: builtins.int
-    RELATE_FIELD_NUMBER: builtins.int
-    UNRELATE_FIELD_NUMBER: builtins.int
-    RETIRE_TWIN_FIELD_NUMBER: builtins.int
-    REGISTER_MODEL_FIELD_NUMBER: builtins.int
-    MIGRATE_TWIN_FIELD_NUMBER: builtins.int
-    RECORD_FIELD_NUMBER: builtins.int
-    SEND_COMMAND_FIELD_NUMBER: builtins.int
-    ANSWER_COMMAND_FIELD_NUMBER: builtins.int
-    RAISE_EVENT_FIELD_NUMBER: builtins.int
-    PUT_CONTENT_FIELD_NUMBER: builtins.int
-    SHARE_CONTENT_FIELD_NUMBER: builtins.int
-    ERASE_CONTENT_FIELD_NUMBER: builtins.int
-    ADMIT_IDENTITY_FIELD_NUMBER: builtins.int
-    REVOKE_IDENTITY_FIELD_NUMBER: builtins.int
-    ROTATE_KEY_FIELD_NUMBER: builtins.int
-    PROPOSE_FIELD_NUMBER: builtins.int
-    VOTE_FIELD_NUMBER: builtins.int
-    WITHDRAW_FIELD_NUMBER: builtins.int
-    UPDATE_NODE_FIELD_NUMBER: builtins.int
-    REPLACE_NODE_FIELD_NUMBER: builtins.int
-    SUBMIT_EVIDENCE_FIELD_NUMBER: builtins.int
-    PUT_ACCESS_RULE_FIELD_NUMBER: builtins.int
-    DELETE_ACCESS_RULE_FIELD_NUMBER: builtins.int
-    PUT_SIGN_OFF_FIELD_NUMBER: builtins.int
-    DELETE_SIGN_OFF_FIELD_NUMBER: builtins.int
-    TRANSFER_TWIN_FIELD_NUMBER: builtins.int
-    ADD_RULE_FIELD_NUMBER: builtins.int
-    ACCEPT_RULE_FIELD_NUMBER: builtins.int
-    DISABLE_RULE_FIELD_NUMBER: builtins.int
-    RECOUNT_SAMPLES_FIELD_NUMBER: builtins.int
-    CORRECT_SAMPLES_FIELD_NUMBER: builtins.int
-    PUT_FLEET_RULE_FIELD_NUMBER: builtins.int
-    DELETE_FLEET_RULE_FIELD_NUMBER: builtins.int
-    ASK_APPROVAL_FIELD_NUMBER: builtins.int
-    APPROVE_FIELD_NUMBER: builtins.int
-    DECLINE_FIELD_NUMBER: builtins.int
-    CLOSE_ALARM_FIELD_NUMBER: builtins.int
-    TRIGGER_RULE_FIELD_NUMBER: builtins.int
-    END_RULE_FIELD_NUMBER: builtins.int
-    BIND_SERIES_FIELD_NUMBER: builtins.int
-    UNSHARE_SERIES_FIELD_NUMBER: builtins.int
-    ERASE_SERIES_FIELD_NUMBER: builtins.int
-    SET_PRIVATE_MODEL_FIELD_NUMBER: builtins.int
-    COMMIT_SEGMENT_FIELD_NUMBER: builtins.int
-    SEAL_DAY_FIELD_NUMBER: builtins.int
-    ANSWER_SEAL_FIELD_NUMBER: builtins.int
-    HAND_OVER_FIELD_NUMBER: builtins.int
-    REPORT_CUSTODY_FIELD_NUMBER: builtins.int
-    @property
-    def create_twin(self) -> global___CreateTwin:
+    CREATE_TWIN_FIELD_NUMBER: _builtins.int
+    UPDATE_TWIN_FIELD_NUMBER: _builtins.int
+    RELATE_FIELD_NUMBER: _builtins.int
+    UNRELATE_FIELD_NUMBER: _builtins.int
+    RETIRE_TWIN_FIELD_NUMBER: _builtins.int
+    REGISTER_MODEL_FIELD_NUMBER: _builtins.int
+    MIGRATE_TWIN_FIELD_NUMBER: _builtins.int
+    RECORD_FIELD_NUMBER: _builtins.int
+    SEND_COMMAND_FIELD_NUMBER: _builtins.int
+    ANSWER_COMMAND_FIELD_NUMBER: _builtins.int
+    RAISE_EVENT_FIELD_NUMBER: _builtins.int
+    PUT_CONTENT_FIELD_NUMBER: _builtins.int
+    SHARE_CONTENT_FIELD_NUMBER: _builtins.int
+    ERASE_CONTENT_FIELD_NUMBER: _builtins.int
+    ADMIT_IDENTITY_FIELD_NUMBER: _builtins.int
+    REVOKE_IDENTITY_FIELD_NUMBER: _builtins.int
+    ROTATE_KEY_FIELD_NUMBER: _builtins.int
+    PROPOSE_FIELD_NUMBER: _builtins.int
+    VOTE_FIELD_NUMBER: _builtins.int
+    WITHDRAW_FIELD_NUMBER: _builtins.int
+    UPDATE_NODE_FIELD_NUMBER: _builtins.int
+    REPLACE_NODE_FIELD_NUMBER: _builtins.int
+    SUBMIT_EVIDENCE_FIELD_NUMBER: _builtins.int
+    PUT_ACCESS_RULE_FIELD_NUMBER: _builtins.int
+    DELETE_ACCESS_RULE_FIELD_NUMBER: _builtins.int
+    PUT_SIGN_OFF_FIELD_NUMBER: _builtins.int
+    DELETE_SIGN_OFF_FIELD_NUMBER: _builtins.int
+    TRANSFER_TWIN_FIELD_NUMBER: _builtins.int
+    ADD_RULE_FIELD_NUMBER: _builtins.int
+    ACCEPT_RULE_FIELD_NUMBER: _builtins.int
+    DISABLE_RULE_FIELD_NUMBER: _builtins.int
+    RECOUNT_SAMPLES_FIELD_NUMBER: _builtins.int
+    CORRECT_SAMPLES_FIELD_NUMBER: _builtins.int
+    PUT_FLEET_RULE_FIELD_NUMBER: _builtins.int
+    DELETE_FLEET_RULE_FIELD_NUMBER: _builtins.int
+    ASK_APPROVAL_FIELD_NUMBER: _builtins.int
+    APPROVE_FIELD_NUMBER: _builtins.int
+    DECLINE_FIELD_NUMBER: _builtins.int
+    CLOSE_ALARM_FIELD_NUMBER: _builtins.int
+    TRIGGER_RULE_FIELD_NUMBER: _builtins.int
+    END_RULE_FIELD_NUMBER: _builtins.int
+    BIND_SERIES_FIELD_NUMBER: _builtins.int
+    UNSHARE_SERIES_FIELD_NUMBER: _builtins.int
+    ERASE_SERIES_FIELD_NUMBER: _builtins.int
+    SET_PRIVATE_MODEL_FIELD_NUMBER: _builtins.int
+    COMMIT_SEGMENT_FIELD_NUMBER: _builtins.int
+    SEAL_DAY_FIELD_NUMBER: _builtins.int
+    ANSWER_SEAL_FIELD_NUMBER: _builtins.int
+    HAND_OVER_FIELD_NUMBER: _builtins.int
+    REPORT_CUSTODY_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def create_twin(self) -> Global___CreateTwin:
         """Creates a twin."""
 
-    @property
-    def update_twin(self) -> global___UpdateTwin:
+    @_builtins.property
+    def update_twin(self) -> Global___UpdateTwin:
         """Changes properties of a twin."""
 
-    @property
-    def relate(self) -> global___Relate:
+    @_builtins.property
+    def relate(self) -> Global___Relate:
         """Adds a relationship from one twin to another."""
 
-    @property
-    def unrelate(self) -> global___Unrelate:
+    @_builtins.property
+    def unrelate(self) -> Global___Unrelate:
         """Removes a relationship."""
 
-    @property
-    def retire_twin(self) -> global___RetireTwin:
+    @_builtins.property
+    def retire_twin(self) -> Global___RetireTwin:
         """Retires a twin: it stays readable for ever, but its properties can no longer change."""
 
-    @property
-    def register_model(self) -> twinledger.v1.model_pb2.RegisterModel:
+    @_builtins.property
+    def register_model(self) -> _model_pb2.RegisterModel:
         """Registers a model."""
 
-    @property
-    def migrate_twin(self) -> global___MigrateTwin:
+    @_builtins.property
+    def migrate_twin(self) -> Global___MigrateTwin:
         """Moves a twin to another model."""
 
-    @property
-    def record(self) -> twinledger.v1.telemetry_pb2.Record:
+    @_builtins.property
+    def record(self) -> _telemetry_pb2.Record:
         """Adds samples to series of a twin."""
 
-    @property
-    def send_command(self) -> global___SendCommand:
+    @_builtins.property
+    def send_command(self) -> Global___SendCommand:
         """Asks a twin's devices to do something before a deadline."""
 
-    @property
-    def answer_command(self) -> global___AnswerCommand:
+    @_builtins.property
+    def answer_command(self) -> Global___AnswerCommand:
         """Answers such a request."""
 
-    @property
-    def raise_event(self) -> global___RaiseEvent:
+    @_builtins.property
+    def raise_event(self) -> Global___RaiseEvent:
         """Adds an event to a twin's history."""
 
-    @property
-    def put_content(self) -> twinledger.v1.content_pb2.PutContent:
+    @_builtins.property
+    def put_content(self) -> _content_pb2.PutContent:
         """Sets a private property or attaches a file."""
 
-    @property
-    def share_content(self) -> twinledger.v1.content_pb2.ShareContent:
+    @_builtins.property
+    def share_content(self) -> _content_pb2.ShareContent:
         """Changes who may read a private property or a file."""
 
-    @property
-    def erase_content(self) -> twinledger.v1.content_pb2.EraseContent:
+    @_builtins.property
+    def erase_content(self) -> _content_pb2.EraseContent:
         """Erases a private property or a file at every holder."""
 
-    @property
-    def admit_identity(self) -> global___AdmitIdentity:
+    @_builtins.property
+    def admit_identity(self) -> Global___AdmitIdentity:
         """Admits an identity of the author's own member."""
 
-    @property
-    def revoke_identity(self) -> global___RevokeIdentity:
+    @_builtins.property
+    def revoke_identity(self) -> Global___RevokeIdentity:
         """Revokes an identity of the author's own member."""
 
-    @property
-    def rotate_key(self) -> global___RotateKey:
+    @_builtins.property
+    def rotate_key(self) -> Global___RotateKey:
         """Gives an identity another key."""
 
-    @property
-    def propose(self) -> twinledger.v1.governance_pb2.Propose:
+    @_builtins.property
+    def propose(self) -> _governance_pb2.Propose:
         """Proposes a change that all members vote on."""
 
-    @property
-    def vote(self) -> twinledger.v1.governance_pb2.Vote:
+    @_builtins.property
+    def vote(self) -> _governance_pb2.Vote:
         """Votes on a proposal."""
 
-    @property
-    def withdraw(self) -> twinledger.v1.governance_pb2.Withdraw:
+    @_builtins.property
+    def withdraw(self) -> _governance_pb2.Withdraw:
         """Withdraws a proposal."""
 
-    @property
-    def update_node(self) -> twinledger.v1.governance_pb2.UpdateNode:
+    @_builtins.property
+    def update_node(self) -> _governance_pb2.UpdateNode:
         """Changes the record of a node of the author's own member."""
 
-    @property
-    def replace_node(self) -> twinledger.v1.governance_pb2.ReplaceNode:
+    @_builtins.property
+    def replace_node(self) -> _governance_pb2.ReplaceNode:
         """Replaces the node of the author's member."""
 
-    @property
-    def submit_evidence(self) -> twinledger.v1.governance_pb2.SubmitEvidence:
+    @_builtins.property
+    def submit_evidence(self) -> _governance_pb2.SubmitEvidence:
         """Disqualifies a witness key that signed two histories."""
 
-    @property
-    def put_access_rule(self) -> global___PutAccessRule:
+    @_builtins.property
+    def put_access_rule(self) -> Global___PutAccessRule:
         """Adds a rule to a twin's policy."""
 
-    @property
-    def delete_access_rule(self) -> global___DeleteAccessRule:
+    @_builtins.property
+    def delete_access_rule(self) -> Global___DeleteAccessRule:
         """Removes a rule from a twin's policy."""
 
-    @property
-    def put_sign_off(self) -> global___PutSignOff:
+    @_builtins.property
+    def put_sign_off(self) -> Global___PutSignOff:
         """Demands several signatures for a part of a twin."""
 
-    @property
-    def delete_sign_off(self) -> global___DeleteSignOff:
+    @_builtins.property
+    def delete_sign_off(self) -> Global___DeleteSignOff:
         """Removes a sign-off."""
 
-    @property
-    def transfer_twin(self) -> global___TransferTwin:
+    @_builtins.property
+    def transfer_twin(self) -> Global___TransferTwin:
         """Transfers a twin to another member."""
 
-    @property
-    def add_rule(self) -> twinledger.v1.rule_pb2.AddRule:
+    @_builtins.property
+    def add_rule(self) -> _rule_pb2.AddRule:
         """Adds a version of a rule that acts by itself."""
 
-    @property
-    def accept_rule(self) -> twinledger.v1.rule_pb2.AcceptRule:
+    @_builtins.property
+    def accept_rule(self) -> _rule_pb2.AcceptRule:
         """Binds the twins of the author's member by such a rule."""
 
-    @property
-    def disable_rule(self) -> twinledger.v1.rule_pb2.DisableRule:
+    @_builtins.property
+    def disable_rule(self) -> _rule_pb2.DisableRule:
         """Frees them from it."""
 
-    @property
-    def recount_samples(self) -> twinledger.v1.telemetry_pb2.RecountSamples:
+    @_builtins.property
+    def recount_samples(self) -> _telemetry_pb2.RecountSamples:
         """Protocol 2. Presents the samples of an hour, which a correction needs."""
 
-    @property
-    def correct_samples(self) -> twinledger.v1.telemetry_pb2.CorrectSamples:
+    @_builtins.property
+    def correct_samples(self) -> _telemetry_pb2.CorrectSamples:
         """Protocol 2. Replaces or withdraws samples."""
 
-    @property
-    def put_fleet_rule(self) -> global___PutFleetRule:
+    @_builtins.property
+    def put_fleet_rule(self) -> Global___PutFleetRule:
         """Protocol 2. Adds an access rule for all twins of a model that the author's member owns."""
 
-    @property
-    def delete_fleet_rule(self) -> global___DeleteFleetRule:
+    @_builtins.property
+    def delete_fleet_rule(self) -> Global___DeleteFleetRule:
         """Protocol 2. Removes such a rule."""
 
-    @property
-    def ask_approval(self) -> global___AskApproval:
+    @_builtins.property
+    def ask_approval(self) -> Global___AskApproval:
         """Protocol 2. Puts operations up for approval."""
 
-    @property
-    def approve(self) -> global___Approve:
+    @_builtins.property
+    def approve(self) -> Global___Approve:
         """Protocol 2. Approves them."""
 
-    @property
-    def decline(self) -> global___Decline:
+    @_builtins.property
+    def decline(self) -> Global___Decline:
         """Protocol 2. Declines them, or withdraws the approval."""
 
-    @property
-    def close_alarm(self) -> global___CloseAlarm:
+    @_builtins.property
+    def close_alarm(self) -> Global___CloseAlarm:
         """Protocol 2. Closes the alarms that events have opened."""
 
-    @property
-    def trigger_rule(self) -> twinledger.v1.rule_pb2.TriggerRule:
+    @_builtins.property
+    def trigger_rule(self) -> _rule_pb2.TriggerRule:
         """Protocol 2. Has the ledger do what is due for a rule."""
 
-    @property
-    def end_rule(self) -> twinledger.v1.rule_pb2.EndRule:
+    @_builtins.property
+    def end_rule(self) -> _rule_pb2.EndRule:
         """Protocol 2. Frees a twin from a rule that followed it."""
 
-    @property
-    def bind_series(self) -> twinledger.v1.private_series_pb2.BindSeries:
+    @_builtins.property
+    def bind_series(self) -> _private_series_pb2.BindSeries:
         """Protocol 3. Makes series private, or gives them other readers."""
 
-    @property
-    def unshare_series(self) -> twinledger.v1.private_series_pb2.UnshareSeries:
+    @_builtins.property
+    def unshare_series(self) -> _private_series_pb2.UnshareSeries:
         """Protocol 3. Takes private series away from readers."""
 
-    @property
-    def erase_series(self) -> twinledger.v1.private_series_pb2.EraseSeries:
+    @_builtins.property
+    def erase_series(self) -> _private_series_pb2.EraseSeries:
         """Protocol 3. Erases private series at every holder."""
 
-    @property
-    def set_private_model(self) -> twinledger.v1.private_series_pb2.SetPrivateModel:
+    @_builtins.property
+    def set_private_model(self) -> _private_series_pb2.SetPrivateModel:
         """Protocol 3. Makes the series of a model's twins private."""
 
-    @property
-    def commit_segment(self) -> twinledger.v1.private_series_pb2.CommitSegment:
+    @_builtins.property
+    def commit_segment(self) -> _private_series_pb2.CommitSegment:
         """Protocol 3. Commits to a file of private samples."""
 
-    @property
-    def seal_day(self) -> twinledger.v1.private_series_pb2.SealDay:
+    @_builtins.property
+    def seal_day(self) -> _private_series_pb2.SealDay:
         """Protocol 3. Commits to the file that replaces a day's segments."""
 
-    @property
-    def answer_seal(self) -> twinledger.v1.private_series_pb2.AnswerSeal:
+    @_builtins.property
+    def answer_seal(self) -> _private_series_pb2.AnswerSeal:
         """Protocol 3. Confirms or disputes such a seal."""
 
-    @property
-    def hand_over(self) -> twinledger.v1.custody_pb2.HandOver:
+    @_builtins.property
+    def hand_over(self) -> _custody_pb2.HandOver:
         """Protocol 3. Makes another member a twin's custodian."""
 
-    @property
-    def report_custody(self) -> twinledger.v1.custody_pb2.ReportCustody:
+    @_builtins.property
+    def report_custody(self) -> _custody_pb2.ReportCustody:
         """Protocol 3. Records that a twin's custodian has lost it, or does not answer."""
 
     def __init__(
         self,
         *,
-        create_twin: global___CreateTwin | None = ...,
-        update_twin: global___UpdateTwin | None = ...,
-        relate: global___Relate | None = ...,
-        unrelate: global___Unrelate | None = ...,
-        retire_twin: global___RetireTwin | None = ...,
-        register_model: twinledger.v1.model_pb2.RegisterModel | None = ...,
-        migrate_twin: global___MigrateTwin | None = ...,
-        record: twinledger.v1.telemetry_pb2.Record | None = ...,
-        send_command: global___SendCommand | None = ...,
-        answer_command: global___AnswerCommand | None = ...,
-        raise_event: global___RaiseEvent | None = ...,
-        put_content: twinledger.v1.content_pb2.PutContent | None = ...,
-        share_content: twinledger.v1.content_pb2.ShareContent | None = ...,
-        erase_content: twinledger.v1.content_pb2.EraseContent | None = ...,
-        admit_identity: global___AdmitIdentity | None = ...,
-        revoke_identity: global___RevokeIdentity | None = ...,
-        rotate_key: global___RotateKey | None = ...,
-        propose: twinledger.v1.governance_pb2.Propose | None = ...,
-        vote: twinledger.v1.governance_pb2.Vote | None = ...,
-        withdraw: twinledger.v1.governance_pb2.Withdraw | None = ...,
-        update_node: twinledger.v1.governance_pb2.UpdateNode | None = ...,
-        replace_node: twinledger.v1.governance_pb2.ReplaceNode | None = ...,
-        submit_evidence: twinledger.v1.governance_pb2.SubmitEvidence | None = ...,
-        put_access_rule: global___PutAccessRule | None = ...,
-        delete_access_rule: global___DeleteAccessRule | None = ...,
-        put_sign_off: global___PutSignOff | None = ...,
-        delete_sign_off: global___DeleteSignOff | None = ...,
-        transfer_twin: global___TransferTwin | None = ...,
-        add_rule: twinledger.v1.rule_pb2.AddRule | None = ...,
-        accept_rule: twinledger.v1.rule_pb2.AcceptRule | None = ...,
-        disable_rule: twinledger.v1.rule_pb2.DisableRule | None = ...,
-        recount_samples: twinledger.v1.telemetry_pb2.RecountSamples | None = ...,
-        correct_samples: twinledger.v1.telemetry_pb2.CorrectSamples | None = ...,
-        put_fleet_rule: global___PutFleetRule | None = ...,
-        delete_fleet_rule: global___DeleteFleetRule | None = ...,
-        ask_approval: global___AskApproval | None = ...,
-        approve: global___Approve | None = ...,
-        decline: global___Decline | None = ...,
-        close_alarm: global___CloseAlarm | None = ...,
-        trigger_rule: twinledger.v1.rule_pb2.TriggerRule | None = ...,
-        end_rule: twinledger.v1.rule_pb2.EndRule | None = ...,
-        bind_series: twinledger.v1.private_series_pb2.BindSeries | None = ...,
-        unshare_series: twinledger.v1.private_series_pb2.UnshareSeries | None = ...,
-        erase_series: twinledger.v1.private_series_pb2.EraseSeries | None = ...,
-        set_private_model: twinledger.v1.private_series_pb2.SetPrivateModel | None = ...,
-        commit_segment: twinledger.v1.private_series_pb2.CommitSegment | None = ...,
-        seal_day: twinledger.v1.private_series_pb2.SealDay | None = ...,
-        answer_seal: twinledger.v1.private_series_pb2.AnswerSeal | None = ...,
-        hand_over: twinledger.v1.custody_pb2.HandOver | None = ...,
-        report_custody: twinledger.v1.custody_pb2.ReportCustody | None = ...,
+        create_twin: Global___CreateTwin | None = ...,
+        update_twin: Global___UpdateTwin | None = ...,
+        relate: Global___Relate | None = ...,
+        unrelate: Global___Unrelate | None = ...,
+        retire_twin: Global___RetireTwin | None = ...,
+        register_model: _model_pb2.RegisterModel | None = ...,
+        migrate_twin: Global___MigrateTwin | None = ...,
+        record: _telemetry_pb2.Record | None = ...,
+        send_command: Global___SendCommand | None = ...,
+        answer_command: Global___AnswerCommand | None = ...,
+        raise_event: Global___RaiseEvent | None = ...,
+        put_content: _content_pb2.PutContent | None = ...,
+        share_content: _content_pb2.ShareContent | None = ...,
+        erase_content: _content_pb2.EraseContent | None = ...,
+        admit_identity: Global___AdmitIdentity | None = ...,
+        revoke_identity: Global___RevokeIdentity | None = ...,
+        rotate_key: Global___RotateKey | None = ...,
+        propose: _governance_pb2.Propose | None = ...,
+        vote: _governance_pb2.Vote | None = ...,
+        withdraw: _governance_pb2.Withdraw | None = ...,
+        update_node: _governance_pb2.UpdateNode | None = ...,
+        replace_node: _governance_pb2.ReplaceNode | None = ...,
+        submit_evidence: _governance_pb2.SubmitEvidence | None = ...,
+        put_access_rule: Global___PutAccessRule | None = ...,
+        delete_access_rule: Global___DeleteAccessRule | None = ...,
+        put_sign_off: Global___PutSignOff | None = ...,
+        delete_sign_off: Global___DeleteSignOff | None = ...,
+        transfer_twin: Global___TransferTwin | None = ...,
+        add_rule: _rule_pb2.AddRule | None = ...,
+        accept_rule: _rule_pb2.AcceptRule | None = ...,
+        disable_rule: _rule_pb2.DisableRule | None = ...,
+        recount_samples: _telemetry_pb2.RecountSamples | None = ...,
+        correct_samples: _telemetry_pb2.CorrectSamples | None = ...,
+        put_fleet_rule: Global___PutFleetRule | None = ...,
+        delete_fleet_rule: Global___DeleteFleetRule | None = ...,
+        ask_approval: Global___AskApproval | None = ...,
+        approve: Global___Approve | None = ...,
+        decline: Global___Decline | None = ...,
+        close_alarm: Global___CloseAlarm | None = ...,
+        trigger_rule: _rule_pb2.TriggerRule | None = ...,
+        end_rule: _rule_pb2.EndRule | None = ...,
+        bind_series: _private_series_pb2.BindSeries | None = ...,
+        unshare_series: _private_series_pb2.UnshareSeries | None = ...,
+        erase_series: _private_series_pb2.EraseSeries | None = ...,
+        set_private_model: _private_series_pb2.SetPrivateModel | None = ...,
+        commit_segment: _private_series_pb2.CommitSegment | None = ...,
+        seal_day: _private_series_pb2.SealDay | None = ...,
+        answer_seal: _private_series_pb2.AnswerSeal | None = ...,
+        hand_over: _custody_pb2.HandOver | None = ...,
+        report_custody: _custody_pb2.ReportCustody | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "hand_over", b"hand_over", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "report_custody", b"report_custody", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "hand_over", b"hand_over", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "report_custody", b"report_custody", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline", "close_alarm", "trigger_rule", "end_rule", "bind_series", "unshare_series", "erase_series", "set_private_model", "commit_segment", "seal_day", "answer_seal", "hand_over", "report_custody"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "hand_over", b"hand_over", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "report_custody", b"report_custody", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "answer_seal", b"answer_seal", "approve", b"approve", "ask_approval", b"ask_approval", "bind_series", b"bind_series", "close_alarm", b"close_alarm", "commit_segment", b"commit_segment", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "erase_series", b"erase_series", "hand_over", b"hand_over", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "report_custody", b"report_custody", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "seal_day", b"seal_day", "send_command", b"send_command", "set_private_model", b"set_private_model", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "unshare_series", b"unshare_series", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_kind: _TypeAlias = _typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline", "close_alarm", "trigger_rule", "end_rule", "bind_series", "unshare_series", "erase_series", "set_private_model", "commit_segment", "seal_day", "answer_seal", "hand_over", "report_custody"]  # noqa: Y015
+    _WhichOneofArgType_kind: _TypeAlias = _typing.Literal["kind", b"kind"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_kind) -> _WhichOneofReturnType_kind | None: ...
 
-global___Operation = Operation
+Global___Operation: _TypeAlias = Operation  # noqa: Y015
 
-@typing.final
-class CreateTwin(google.protobuf.message.Message):
+@_typing.final
+class CreateTwin(_message.Message):
     """Creates a twin, owned by the member of the transaction's first author. Its version becomes 1."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    MODEL_FIELD_NUMBER: builtins.int
-    CHANGES_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    CHANGES_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin's id: 1 to 128 of A-Z a-z 0-9 . _ : - beginning with a letter or digit."""
-    model: builtins.str
+    model: _builtins.str
     """What kind of thing this is; 0 to 128 printable ASCII characters. A text that begins with dtmi:
     names a registered model, against which every write is checked. Any other is a free label.
     """
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When the device or the source system observed it; microseconds since 1970. Absent: not stated."""
-    @property
-    def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PropertyChange]:
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___PropertyChange]:
         """The first properties. Only `set` changes are allowed here."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        model: builtins.str = ...,
-        changes: collections.abc.Iterable[global___PropertyChange] | None = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        model: _builtins.str = ...,
+        changes: _abc.Iterable[Global___PropertyChange] | None = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "changes", b"changes", "model", b"model", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "changes", b"changes", "model", b"model", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___CreateTwin = CreateTwin
+Global___CreateTwin: _TypeAlias = CreateTwin  # noqa: Y015
 
-@typing.final
-class UpdateTwin(google.protobuf.message.Message):
+@_typing.final
+class UpdateTwin(_message.Message):
     """Changes properties of a twin, in the order listed. Raises its version by 1."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    CHANGES_FIELD_NUMBER: builtins.int
-    UNLESS_LATE_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    CHANGES_FIELD_NUMBER: _builtins.int
+    UNLESS_LATE_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin to change."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set: fails with VERSION_MISMATCH unless the twin has this version now."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When the device observed the new values; microseconds since 1970. Absent: not stated."""
-    unless_late: builtins.bool
+    unless_late: _builtins.bool
     """Protocol 2. Fails with VALUE_IS_LATE if a value that it replaces was observed after
     observed_at_us, which must be stated.
     """
-    @property
-    def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PropertyChange]:
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___PropertyChange]:
         """The changes, at least one."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        changes: collections.abc.Iterable[global___PropertyChange] | None = ...,
-        unless_late: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        changes: _abc.Iterable[Global___PropertyChange] | None = ...,
+        unless_late: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "unless_late", b"unless_late"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "unless_late", b"unless_late"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___UpdateTwin = UpdateTwin
+Global___UpdateTwin: _TypeAlias = UpdateTwin  # noqa: Y015
 
-@typing.final
-class PropertyChange(google.protobuf.message.Message):
+@_typing.final
+class PropertyChange(_message.Message):
     """One change of one property."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PATH_FIELD_NUMBER: builtins.int
-    SECTION_FIELD_NUMBER: builtins.int
-    SET_FIELD_NUMBER: builtins.int
-    DELETE_FIELD_NUMBER: builtins.int
-    INCREMENT_FIELD_NUMBER: builtins.int
-    path: builtins.str
+    PATH_FIELD_NUMBER: _builtins.int
+    SECTION_FIELD_NUMBER: _builtins.int
+    SET_FIELD_NUMBER: _builtins.int
+    DELETE_FIELD_NUMBER: _builtins.int
+    INCREMENT_FIELD_NUMBER: _builtins.int
+    path: _builtins.str
     """Segments joined by '/', for example motor/temperature. At most 8 segments of 1 to 64 of
     A-Z a-z 0-9 _ . - each. No property's path may lie below another property's path.
     """
-    section: global___Section.ValueType
+    section: Global___Section.ValueType
     """The section of the twin. Unspecified reads as reported."""
-    delete: builtins.bool
+    delete: _builtins.bool
     """Deletes the property, which must exist. The flag must be true."""
-    @property
-    def set(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def set(self) -> _value_pb2.Value:
         """Sets the property to a value. An int over a double is stored as a double, if one equals it."""
 
-    @property
-    def increment(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def increment(self) -> _value_pb2.Value:
         """Adds to a number. Two ints give an int, anything else a double. An absent property counts as 0."""
 
     def __init__(
         self,
         *,
-        path: builtins.str = ...,
-        section: global___Section.ValueType = ...,
-        set: twinledger.v1.value_pb2.Value | None = ...,
-        delete: builtins.bool = ...,
-        increment: twinledger.v1.value_pb2.Value | None = ...,
+        path: _builtins.str = ...,
+        section: Global___Section.ValueType = ...,
+        set: _value_pb2.Value | None = ...,
+        delete: _builtins.bool = ...,
+        increment: _value_pb2.Value | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["change", b"change", "delete", b"delete", "increment", b"increment", "set", b"set"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["change", b"change", "delete", b"delete", "increment", b"increment", "path", b"path", "section", b"section", "set", b"set"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["set", "delete", "increment"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["change", b"change", "delete", b"delete", "increment", b"increment", "set", b"set"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["change", b"change", "delete", b"delete", "increment", b"increment", "path", b"path", "section", b"section", "set", b"set"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_change: _TypeAlias = _typing.Literal["set", "delete", "increment"]  # noqa: Y015
+    _WhichOneofArgType_change: _TypeAlias = _typing.Literal["change", b"change"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_change) -> _WhichOneofReturnType_change | None: ...
 
-global___PropertyChange = PropertyChange
+Global___PropertyChange: _TypeAlias = PropertyChange  # noqa: Y015
 
-@typing.final
-class Relate(google.protobuf.message.Message):
+@_typing.final
+class Relate(_message.Message):
     """Adds a relationship. Raises the version of the source twin by 1."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SOURCE_ID_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    TARGET_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    PROPERTIES_FIELD_NUMBER: builtins.int
-    source_id: builtins.str
+    SOURCE_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    TARGET_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    PROPERTIES_FIELD_NUMBER: _builtins.int
+    source_id: _builtins.str
     """The twin the relationship starts from; the author must be allowed to change it."""
-    name: builtins.str
+    name: _builtins.str
     """The relationship's name: 1 to 64 of A-Z a-z 0-9 _ beginning with a letter. That of a component
     is two such names with a dot between them: motor.drives.
     """
-    target_id: builtins.str
+    target_id: _builtins.str
     """The twin it points to; must exist and not be retired."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set on the source twin, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was observed; microseconds since 1970. Absent: not stated."""
-    @property
-    def properties(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def properties(self) -> _value_pb2.Value:
         """Protocol 2. Its properties: a map that is not empty, of at most 2,048 canonical bytes."""
 
     def __init__(
         self,
         *,
-        source_id: builtins.str = ...,
-        name: builtins.str = ...,
-        target_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        properties: twinledger.v1.value_pb2.Value | None = ...,
+        source_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        target_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        properties: _value_pb2.Value | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "properties", b"properties"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "name", b"name", "observed_at_us", b"observed_at_us", "properties", b"properties", "source_id", b"source_id", "target_id", b"target_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "properties", b"properties"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "name", b"name", "observed_at_us", b"observed_at_us", "properties", b"properties", "source_id", b"source_id", "target_id", b"target_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___Relate = Relate
+Global___Relate: _TypeAlias = Relate  # noqa: Y015
 
-@typing.final
-class Unrelate(google.protobuf.message.Message):
+@_typing.final
+class Unrelate(_message.Message):
     """Removes a relationship. Raises the version of the source twin by 1."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SOURCE_ID_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    TARGET_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    source_id: builtins.str
+    SOURCE_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    TARGET_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    source_id: _builtins.str
     """The twin the relationship starts from."""
-    name: builtins.str
+    name: _builtins.str
     """The relationship's name."""
-    target_id: builtins.str
+    target_id: _builtins.str
     """The twin it points to."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set on the source twin, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was observed; microseconds since 1970. Absent: not stated."""
     def __init__(
         self,
         *,
-        source_id: builtins.str = ...,
-        name: builtins.str = ...,
-        target_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
+        source_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        target_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "name", b"name", "observed_at_us", b"observed_at_us", "source_id", b"source_id", "target_id", b"target_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "name", b"name", "observed_at_us", b"observed_at_us", "source_id", b"source_id", "target_id", b"target_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___Unrelate = Unrelate
+Global___Unrelate: _TypeAlias = Unrelate  # noqa: Y015
 
-@typing.final
-class RetireTwin(google.protobuf.message.Message):
+@_typing.final
+class RetireTwin(_message.Message):
     """Retires a twin. Raises its version by 1; after that only its policy may change, and its
     relationships may be removed.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SUCCESSOR_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SUCCESSOR_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin to retire."""
-    successor_id: builtins.str
+    successor_id: _builtins.str
     """The twin that replaces it; must exist. Empty: none."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it happened; microseconds since 1970. Absent: not stated."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        successor_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        successor_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "successor_id", b"successor_id", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "successor_id", b"successor_id", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___RetireTwin = RetireTwin
+Global___RetireTwin: _TypeAlias = RetireTwin  # noqa: Y015
 
-@typing.final
-class MigrateTwin(google.protobuf.message.Message):
+@_typing.final
+class MigrateTwin(_message.Message):
     """Moves a twin to a model that is or extends, in some version, every model that the twin's model is
     or extends. Needs administer, write for the changes, and the signatures of every sign-off that is
     not only for transfers; the first author must be allowed to read the whole twin. Raises its version
     by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    MODEL_FIELD_NUMBER: builtins.int
-    CHANGES_FIELD_NUMBER: builtins.int
-    PROPERTIES_FIELD_NUMBER: builtins.int
-    RELATIONSHIPS_FIELD_NUMBER: builtins.int
-    VALUE_BYTES_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    CHANGES_FIELD_NUMBER: _builtins.int
+    PROPERTIES_FIELD_NUMBER: _builtins.int
+    RELATIONSHIPS_FIELD_NUMBER: _builtins.int
+    VALUE_BYTES_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When the new values were observed; microseconds since 1970. Absent: not stated."""
-    model: builtins.str
+    model: _builtins.str
     """The id of a registered model."""
-    value_bytes: builtins.int
+    value_bytes: _builtins.int
     """At least the size of the canonical values of those properties together. It counts as work."""
-    @property
-    def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PropertyChange]:
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___PropertyChange]:
         """The changes that make the twin fit, in order: `set` and `delete`."""
 
-    @property
-    def properties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def properties(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """All its properties after the changes, as reported/PATH or desired/PATH, strictly ascending."""
 
-    @property
-    def relationships(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def relationships(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """All its relationships, as NAME/TARGET, strictly ascending."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        model: builtins.str = ...,
-        changes: collections.abc.Iterable[global___PropertyChange] | None = ...,
-        properties: collections.abc.Iterable[builtins.str] | None = ...,
-        relationships: collections.abc.Iterable[builtins.str] | None = ...,
-        value_bytes: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        model: _builtins.str = ...,
+        changes: _abc.Iterable[Global___PropertyChange] | None = ...,
+        properties: _abc.Iterable[_builtins.str] | None = ...,
+        relationships: _abc.Iterable[_builtins.str] | None = ...,
+        value_bytes: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "model", b"model", "observed_at_us", b"observed_at_us", "properties", b"properties", "relationships", b"relationships", "twin_id", b"twin_id", "value_bytes", b"value_bytes"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "model", b"model", "observed_at_us", b"observed_at_us", "properties", b"properties", "relationships", b"relationships", "twin_id", b"twin_id", "value_bytes", b"value_bytes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___MigrateTwin = MigrateTwin
+Global___MigrateTwin: _TypeAlias = MigrateTwin  # noqa: Y015
 
-@typing.final
-class RaiseEvent(google.protobuf.message.Message):
+@_typing.final
+class RaiseEvent(_message.Message):
     """Adds an event to a twin's history and changes nothing else. Needs write at event/NAME. Raises the
     twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    name: builtins.str
+    name: _builtins.str
     """The event's name, written like the path of a property."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it happened; microseconds since 1970. Absent: not stated."""
-    @property
-    def value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def value(self) -> _value_pb2.Value:
         """Its value, at most 8,192 bytes in canonical form. Absent: null."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        name: builtins.str = ...,
-        value: twinledger.v1.value_pb2.Value | None = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        value: _value_pb2.Value | None = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "name", b"name", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "value", b"value"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "name", b"name", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___RaiseEvent = RaiseEvent
+Global___RaiseEvent: _TypeAlias = RaiseEvent  # noqa: Y015
 
-@typing.final
-class CloseAlarm(google.protobuf.message.Message):
+@_typing.final
+class CloseAlarm(_message.Message):
     """Closes a twin's events of one name, each of which is an open alarm until then. Needs write at
     event/NAME. Raises the twin's version by 1, and changes nothing else.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    THROUGH_VERSION_FIELD_NUMBER: builtins.int
-    REASON_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    THROUGH_VERSION_FIELD_NUMBER: _builtins.int
+    REASON_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    name: builtins.str
+    name: _builtins.str
     """The events' name."""
-    through_version: builtins.int
+    through_version: _builtins.int
     """The twin's version after the last event that is closed: from 1 to its present version."""
-    reason: builtins.str
+    reason: _builtins.str
     """Why: at most 1,000 bytes."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        name: builtins.str = ...,
-        through_version: builtins.int = ...,
-        reason: builtins.str = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        through_version: _builtins.int = ...,
+        reason: _builtins.str = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "name", b"name", "observed_at_us", b"observed_at_us", "reason", b"reason", "through_version", b"through_version", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "name", b"name", "observed_at_us", b"observed_at_us", "reason", b"reason", "through_version", b"through_version", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___CloseAlarm = CloseAlarm
+Global___CloseAlarm: _TypeAlias = CloseAlarm  # noqa: Y015
 
-@typing.final
-class AdmitIdentity(google.protobuf.message.Message):
+@_typing.final
+class AdmitIdentity(_message.Message):
     """Admits an identity. Some author must be an admin of the identity's member."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IDENTITY_FIELD_NUMBER: builtins.int
-    PUBLIC_KEY_FIELD_NUMBER: builtins.int
-    ROLE_FIELD_NUMBER: builtins.int
-    VALID_FROM_US_FIELD_NUMBER: builtins.int
-    VALID_UNTIL_US_FIELD_NUMBER: builtins.int
-    ENDORSEMENT_FIELD_NUMBER: builtins.int
-    KEY_PROOF_FIELD_NUMBER: builtins.int
-    identity: builtins.str
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    PUBLIC_KEY_FIELD_NUMBER: _builtins.int
+    ROLE_FIELD_NUMBER: _builtins.int
+    VALID_FROM_US_FIELD_NUMBER: _builtins.int
+    VALID_UNTIL_US_FIELD_NUMBER: _builtins.int
+    ENDORSEMENT_FIELD_NUMBER: _builtins.int
+    KEY_PROOF_FIELD_NUMBER: _builtins.int
+    identity: _builtins.str
     """The identity's full name, member/name: the name 1 to 64 of A-Z a-z 0-9 . _ - ."""
-    public_key: builtins.bytes
+    public_key: _builtins.bytes
     """Its Ed25519 public key, 32 bytes."""
-    role: global___Role.ValueType
+    role: Global___Role.ValueType
     """Its role."""
-    valid_from_us: builtins.int
+    valid_from_us: _builtins.int
     """From this block time on it may sign; microseconds since 1970. 0: from now on. Not for admins."""
-    valid_until_us: builtins.int
+    valid_until_us: _builtins.int
     """At this block time and later it may not sign any more. 0: no end. Not for admins."""
-    key_proof: builtins.bytes
+    key_proof: _builtins.bytes
     """For an admin: its key's own signature, 64 bytes: docs/formats, "Key proof"."""
-    @property
-    def endorsement(self) -> twinledger.v1.governance_pb2.Endorsement:
+    @_builtins.property
+    def endorsement(self) -> _governance_pb2.Endorsement:
         """For an admin: an existing admin's endorsement of the new key. A verifier that knows only the
         existing admin can then trust the new admin's endorsements.
         """
@@ -817,265 +867,299 @@ class AdmitIdentity(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        identity: builtins.str = ...,
-        public_key: builtins.bytes = ...,
-        role: global___Role.ValueType = ...,
-        valid_from_us: builtins.int = ...,
-        valid_until_us: builtins.int = ...,
-        endorsement: twinledger.v1.governance_pb2.Endorsement | None = ...,
-        key_proof: builtins.bytes = ...,
+        identity: _builtins.str = ...,
+        public_key: _builtins.bytes = ...,
+        role: Global___Role.ValueType = ...,
+        valid_from_us: _builtins.int = ...,
+        valid_until_us: _builtins.int = ...,
+        endorsement: _governance_pb2.Endorsement | None = ...,
+        key_proof: _builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["endorsement", b"endorsement"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["endorsement", b"endorsement", "identity", b"identity", "key_proof", b"key_proof", "public_key", b"public_key", "role", b"role", "valid_from_us", b"valid_from_us", "valid_until_us", b"valid_until_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["endorsement", b"endorsement"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["endorsement", b"endorsement", "identity", b"identity", "key_proof", b"key_proof", "public_key", b"public_key", "role", b"role", "valid_from_us", b"valid_from_us", "valid_until_us", b"valid_until_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AdmitIdentity = AdmitIdentity
+Global___AdmitIdentity: _TypeAlias = AdmitIdentity  # noqa: Y015
 
-@typing.final
-class RotateKey(google.protobuf.message.Message):
+@_typing.final
+class RotateKey(_message.Message):
     """Gives an identity another key; the old one can no longer sign. Some author must be an admin of
     the identity's member, or the identity itself.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IDENTITY_FIELD_NUMBER: builtins.int
-    PUBLIC_KEY_FIELD_NUMBER: builtins.int
-    ENDORSEMENT_FIELD_NUMBER: builtins.int
-    KEY_PROOF_FIELD_NUMBER: builtins.int
-    identity: builtins.str
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    PUBLIC_KEY_FIELD_NUMBER: _builtins.int
+    ENDORSEMENT_FIELD_NUMBER: _builtins.int
+    KEY_PROOF_FIELD_NUMBER: _builtins.int
+    identity: _builtins.str
     """The identity's full name."""
-    public_key: builtins.bytes
+    public_key: _builtins.bytes
     """Its new Ed25519 public key, 32 bytes."""
-    key_proof: builtins.bytes
+    key_proof: _builtins.bytes
     """For an admin, as in AdmitIdentity."""
-    @property
-    def endorsement(self) -> twinledger.v1.governance_pb2.Endorsement:
+    @_builtins.property
+    def endorsement(self) -> _governance_pb2.Endorsement:
         """For an admin, as in AdmitIdentity: the endorsement of its new key."""
 
     def __init__(
         self,
         *,
-        identity: builtins.str = ...,
-        public_key: builtins.bytes = ...,
-        endorsement: twinledger.v1.governance_pb2.Endorsement | None = ...,
-        key_proof: builtins.bytes = ...,
+        identity: _builtins.str = ...,
+        public_key: _builtins.bytes = ...,
+        endorsement: _governance_pb2.Endorsement | None = ...,
+        key_proof: _builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["endorsement", b"endorsement"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["endorsement", b"endorsement", "identity", b"identity", "key_proof", b"key_proof", "public_key", b"public_key"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["endorsement", b"endorsement"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["endorsement", b"endorsement", "identity", b"identity", "key_proof", b"key_proof", "public_key", b"public_key"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RotateKey = RotateKey
+Global___RotateKey: _TypeAlias = RotateKey  # noqa: Y015
 
-@typing.final
-class RevokeIdentity(google.protobuf.message.Message):
+@_typing.final
+class RevokeIdentity(_message.Message):
     """Revokes an identity for ever; its name is never used again."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IDENTITY_FIELD_NUMBER: builtins.int
-    identity: builtins.str
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    identity: _builtins.str
     """The identity's full name."""
     def __init__(
         self,
         *,
-        identity: builtins.str = ...,
+        identity: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["identity", b"identity"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["identity", b"identity"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RevokeIdentity = RevokeIdentity
+Global___RevokeIdentity: _TypeAlias = RevokeIdentity  # noqa: Y015
 
-@typing.final
-class PutAccessRule(google.protobuf.message.Message):
+@_typing.final
+class PutAccessRule(_message.Message):
     """Adds a rule to a twin's policy, replacing any with the same path, subject and effect. Needs
     administer at the rule's path. Raises the twin's version by 1; rules that have expired are dropped.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    RULE_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    @property
-    def rule(self) -> twinledger.v1.access_pb2.AccessRule:
+    @_builtins.property
+    def rule(self) -> _access_pb2.AccessRule:
         """The rule."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        rule: twinledger.v1.access_pb2.AccessRule | None = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        rule: _access_pb2.AccessRule | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "rule", b"rule"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "rule", b"rule", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "rule", b"rule"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "rule", b"rule", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___PutAccessRule = PutAccessRule
+Global___PutAccessRule: _TypeAlias = PutAccessRule  # noqa: Y015
 
-@typing.final
-class DeleteAccessRule(google.protobuf.message.Message):
+@_typing.final
+class DeleteAccessRule(_message.Message):
     """Removes a rule from a twin's policy. Needs administer at the rule's path. Raises the twin's
     version by 1; rules that have expired are dropped.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    SUBJECT_FIELD_NUMBER: builtins.int
-    EFFECT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    SUBJECT_FIELD_NUMBER: _builtins.int
+    EFFECT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    path: builtins.str
+    path: _builtins.str
     """The rule's path."""
-    subject: builtins.str
+    subject: _builtins.str
     """The rule's subject."""
-    effect: twinledger.v1.access_pb2.Effect.ValueType
+    effect: _access_pb2.Effect.ValueType
     """The rule's effect."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        path: builtins.str = ...,
-        subject: builtins.str = ...,
-        effect: twinledger.v1.access_pb2.Effect.ValueType = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        path: _builtins.str = ...,
+        subject: _builtins.str = ...,
+        effect: _access_pb2.Effect.ValueType = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "effect", b"effect", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "subject", b"subject", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "effect", b"effect", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "subject", b"subject", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___DeleteAccessRule = DeleteAccessRule
+Global___DeleteAccessRule: _TypeAlias = DeleteAccessRule  # noqa: Y015
 
-@typing.final
-class PutSignOff(google.protobuf.message.Message):
+@_typing.final
+class PutSignOff(_message.Message):
     """Demands several signatures for a part of a twin, replacing any sign-off at the same path. Needs
     administer at the path, and the signatures that the replaced sign-off demands.
     Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    SIGN_OFF_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    SIGN_OFF_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    @property
-    def sign_off(self) -> twinledger.v1.access_pb2.SignOff:
+    @_builtins.property
+    def sign_off(self) -> _access_pb2.SignOff:
         """The sign-off."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        sign_off: twinledger.v1.access_pb2.SignOff | None = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        sign_off: _access_pb2.SignOff | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "sign_off", b"sign_off"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "sign_off", b"sign_off", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "sign_off", b"sign_off"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "sign_off", b"sign_off", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___PutSignOff = PutSignOff
+Global___PutSignOff: _TypeAlias = PutSignOff  # noqa: Y015
 
-@typing.final
-class DeleteSignOff(google.protobuf.message.Message):
+@_typing.final
+class DeleteSignOff(_message.Message):
     """Removes a sign-off. Needs administer at the path, and the signatures that the sign-off demands.
     Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    path: builtins.str
+    path: _builtins.str
     """The sign-off's path."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        path: builtins.str = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        path: _builtins.str = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "path", b"path", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___DeleteSignOff = DeleteSignOff
+Global___DeleteSignOff: _TypeAlias = DeleteSignOff  # noqa: Y015
 
-@typing.final
-class TransferTwin(google.protobuf.message.Message):
+@_typing.final
+class TransferTwin(_message.Message):
     """Transfers a twin to another member. Needs transfer, and an author who is an admin or operator of
     the new owner. The policy stays as it is; the requests of commands are dropped.
     Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    NEW_OWNER_FIELD_NUMBER: builtins.int
-    RULES_FIELD_NUMBER: builtins.int
-    KEEPS_CUSTODY_FIELD_NUMBER: builtins.int
-    GRANTS_WRITES_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    NEW_OWNER_FIELD_NUMBER: _builtins.int
+    RULES_FIELD_NUMBER: _builtins.int
+    KEEPS_CUSTODY_FIELD_NUMBER: _builtins.int
+    GRANTS_WRITES_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin to transfer."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it happened; microseconds since 1970. Absent: not stated."""
-    new_owner: builtins.str
+    new_owner: _builtins.str
     """The new owner; it must differ from the current one."""
-    keeps_custody: builtins.bool
+    keeps_custody: _builtins.bool
     """Protocol 3. The seller, who must be the custodian, stays it. Otherwise a thing that the seller has
     goes to the buyer.
     """
-    grants_writes: builtins.bool
+    grants_writes: _builtins.bool
     """Protocol 3. Must be true exactly if one of the rules writes without a grant."""
-    @property
-    def rules(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def rules(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Protocol 2. The versions of exactly the rules that follow the twin, ascending: acme/warranty@1.
         If there are any, an admin or a delegate of the new owner must sign.
         """
@@ -1083,199 +1167,222 @@ class TransferTwin(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        new_owner: builtins.str = ...,
-        rules: collections.abc.Iterable[builtins.str] | None = ...,
-        keeps_custody: builtins.bool = ...,
-        grants_writes: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        new_owner: _builtins.str = ...,
+        rules: _abc.Iterable[_builtins.str] | None = ...,
+        keeps_custody: _builtins.bool = ...,
+        grants_writes: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "grants_writes", b"grants_writes", "keeps_custody", b"keeps_custody", "new_owner", b"new_owner", "observed_at_us", b"observed_at_us", "rules", b"rules", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "grants_writes", b"grants_writes", "keeps_custody", b"keeps_custody", "new_owner", b"new_owner", "observed_at_us", b"observed_at_us", "rules", b"rules", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___TransferTwin = TransferTwin
+Global___TransferTwin: _TypeAlias = TransferTwin  # noqa: Y015
 
-@typing.final
-class SendCommand(google.protobuf.message.Message):
+@_typing.final
+class SendCommand(_message.Message):
     """Asks a twin's devices to do something. Needs command at command/NAME. Raises the twin's version
     by 1; the new version is the request's number.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    DEADLINE_US_FIELD_NUMBER: builtins.int
-    DEVICE_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    DEADLINE_US_FIELD_NUMBER: _builtins.int
+    DEVICE_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    name: builtins.str
+    name: _builtins.str
     """What to do, named like a property's path: reboot, motor/start."""
-    deadline_us: builtins.int
+    deadline_us: _builtins.int
     """The first block time at which an answer is too late; microseconds since 1970. It lies after
     the block's time, by at most a day.
     """
-    device: builtins.str
+    device: _builtins.str
     """The one device that may answer, member/name. Empty: any device with the permission."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    @property
-    def value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def value(self) -> _value_pb2.Value:
         """The request's value, of at most 8,192 canonical bytes. Absent means null: none."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        name: builtins.str = ...,
-        value: twinledger.v1.value_pb2.Value | None = ...,
-        deadline_us: builtins.int = ...,
-        device: builtins.str = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        value: _value_pb2.Value | None = ...,
+        deadline_us: _builtins.int = ...,
+        device: _builtins.str = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "deadline_us", b"deadline_us", "device", b"device", "name", b"name", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "value", b"value"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "deadline_us", b"deadline_us", "device", b"device", "name", b"name", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___SendCommand = SendCommand
+Global___SendCommand: _TypeAlias = SendCommand  # noqa: Y015
 
-@typing.final
-class AnswerCommand(google.protobuf.message.Message):
+@_typing.final
+class AnswerCommand(_message.Message):
     """Answers a request, once and before its deadline. Needs an author with the role device and write
     at command/NAME. Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    NUMBER_FIELD_NUMBER: builtins.int
-    RESULT_FIELD_NUMBER: builtins.int
-    ERROR_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    RESULT_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    name: builtins.str
+    name: _builtins.str
     """The request's name."""
-    number: builtins.int
+    number: _builtins.int
     """The request's number."""
-    error: builtins.str
+    error: _builtins.str
     """The device has failed, for this reason. Not empty."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When the device did it; microseconds since 1970. Absent: not stated."""
-    @property
-    def result(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def result(self) -> _value_pb2.Value:
         """The device has done it, with this result."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        name: builtins.str = ...,
-        number: builtins.int = ...,
-        result: twinledger.v1.value_pb2.Value | None = ...,
-        error: builtins.str = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        number: _builtins.int = ...,
+        result: _value_pb2.Value | None = ...,
+        error: _builtins.str = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "answer", b"answer", "error", b"error", "observed_at_us", b"observed_at_us", "result", b"result"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "answer", b"answer", "error", b"error", "name", b"name", "number", b"number", "observed_at_us", b"observed_at_us", "result", b"result", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["answer", b"answer"]) -> typing.Literal["result", "error"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "answer", b"answer", "error", b"error", "observed_at_us", b"observed_at_us", "result", b"result"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "answer", b"answer", "error", b"error", "name", b"name", "number", b"number", "observed_at_us", b"observed_at_us", "result", b"result", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    _WhichOneofReturnType_answer: _TypeAlias = _typing.Literal["result", "error"]  # noqa: Y015
+    _WhichOneofArgType_answer: _TypeAlias = _typing.Literal["answer", b"answer"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_answer) -> _WhichOneofReturnType_answer | None: ...
 
-global___AnswerCommand = AnswerCommand
+Global___AnswerCommand: _TypeAlias = AnswerCommand  # noqa: Y015
 
-@typing.final
-class PutFleetRule(google.protobuf.message.Message):
+@_typing.final
+class PutFleetRule(_message.Message):
     """Adds an access rule for all present and future twins of a model that the first author's member
     owns, replacing any with the same model, path, subject and effect. Needs an admin of that member.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MODEL_FIELD_NUMBER: builtins.int
-    RULE_FIELD_NUMBER: builtins.int
-    model: builtins.str
+    MODEL_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    model: _builtins.str
     """A registered model, which stands for all its versions and subtypes; or a free label."""
-    @property
-    def rule(self) -> twinledger.v1.access_pb2.AccessRule:
+    @_builtins.property
+    def rule(self) -> _access_pb2.AccessRule:
         """The rule."""
 
     def __init__(
         self,
         *,
-        model: builtins.str = ...,
-        rule: twinledger.v1.access_pb2.AccessRule | None = ...,
+        model: _builtins.str = ...,
+        rule: _access_pb2.AccessRule | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["rule", b"rule"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["model", b"model", "rule", b"rule"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["rule", b"rule"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["model", b"model", "rule", b"rule"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___PutFleetRule = PutFleetRule
+Global___PutFleetRule: _TypeAlias = PutFleetRule  # noqa: Y015
 
-@typing.final
-class DeleteFleetRule(google.protobuf.message.Message):
+@_typing.final
+class DeleteFleetRule(_message.Message):
     """Removes a rule of PutFleetRule. Needs an admin of the first author's member."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MODEL_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    SUBJECT_FIELD_NUMBER: builtins.int
-    EFFECT_FIELD_NUMBER: builtins.int
-    model: builtins.str
+    MODEL_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    SUBJECT_FIELD_NUMBER: _builtins.int
+    EFFECT_FIELD_NUMBER: _builtins.int
+    model: _builtins.str
     """The rule's model, with any version or none."""
-    path: builtins.str
+    path: _builtins.str
     """The rule's path."""
-    subject: builtins.str
+    subject: _builtins.str
     """The rule's subject."""
-    effect: twinledger.v1.access_pb2.Effect.ValueType
+    effect: _access_pb2.Effect.ValueType
     """The rule's effect."""
     def __init__(
         self,
         *,
-        model: builtins.str = ...,
-        path: builtins.str = ...,
-        subject: builtins.str = ...,
-        effect: twinledger.v1.access_pb2.Effect.ValueType = ...,
+        model: _builtins.str = ...,
+        path: _builtins.str = ...,
+        subject: _builtins.str = ...,
+        effect: _access_pb2.Effect.ValueType = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["effect", b"effect", "model", b"model", "path", b"path", "subject", b"subject"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["effect", b"effect", "model", b"model", "path", b"path", "subject", b"subject"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___DeleteFleetRule = DeleteFleetRule
+Global___DeleteFleetRule: _TypeAlias = DeleteFleetRule  # noqa: Y015
 
-@typing.final
-class AskApproval(google.protobuf.message.Message):
+@_typing.final
+class AskApproval(_message.Message):
     """Puts operations up for approval. The first author is the asker; further authors count for nothing.
     The operations are executed when enough parties have approved, and the asker and the approvers
     would have the rights by signing together.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    REASON_FIELD_NUMBER: builtins.int
-    LIFETIME_US_FIELD_NUMBER: builtins.int
-    PARTIES_FIELD_NUMBER: builtins.int
-    REQUIRED_FIELD_NUMBER: builtins.int
-    OPERATIONS_FIELD_NUMBER: builtins.int
-    reason: builtins.str
+    REASON_FIELD_NUMBER: _builtins.int
+    LIFETIME_US_FIELD_NUMBER: _builtins.int
+    PARTIES_FIELD_NUMBER: _builtins.int
+    REQUIRED_FIELD_NUMBER: _builtins.int
+    OPERATIONS_FIELD_NUMBER: _builtins.int
+    reason: _builtins.str
     """Why, for the approvers: 1 to 1,000 bytes."""
-    lifetime_us: builtins.int
+    lifetime_us: _builtins.int
     """How long after its block's time it can be approved; at most 30 days."""
-    required: builtins.int
+    required: _builtins.int
     """How many of them must approve at least: from 1 to their number."""
-    @property
-    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def parties(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Who is asked: subjects that name a member or an identity, each once, fewer than max_authors."""
 
-    @property
-    def operations(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Operation]:
+    @_builtins.property
+    def operations(self) -> _containers.RepeatedCompositeFieldContainer[Global___Operation]:
         """The operations, at most 32,768 bytes together. None is about an approval, puts content,
         recounts samples or triggers a rule.
         """
@@ -1283,66 +1390,78 @@ class AskApproval(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        reason: builtins.str = ...,
-        lifetime_us: builtins.int = ...,
-        parties: collections.abc.Iterable[builtins.str] | None = ...,
-        required: builtins.int = ...,
-        operations: collections.abc.Iterable[global___Operation] | None = ...,
+        reason: _builtins.str = ...,
+        lifetime_us: _builtins.int = ...,
+        parties: _abc.Iterable[_builtins.str] | None = ...,
+        required: _builtins.int = ...,
+        operations: _abc.Iterable[Global___Operation] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["lifetime_us", b"lifetime_us", "operations", b"operations", "parties", b"parties", "reason", b"reason", "required", b"required"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["lifetime_us", b"lifetime_us", "operations", b"operations", "parties", b"parties", "reason", b"reason", "required", b"required"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AskApproval = AskApproval
+Global___AskApproval: _TypeAlias = AskApproval  # noqa: Y015
 
-@typing.final
-class Approve(google.protobuf.message.Message):
+@_typing.final
+class Approve(_message.Message):
     """Approves for one party of an approval, as the first author."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    APPROVAL_FIELD_NUMBER: builtins.int
-    HASH_FIELD_NUMBER: builtins.int
-    RESERVATION_FIELD_NUMBER: builtins.int
-    approval: builtins.int
+    APPROVAL_FIELD_NUMBER: _builtins.int
+    HASH_FIELD_NUMBER: _builtins.int
+    RESERVATION_FIELD_NUMBER: _builtins.int
+    approval: _builtins.int
     """The approval's number."""
-    hash: builtins.bytes
+    hash: _builtins.bytes
     """The hash of what is approved, 32 bytes: docs/formats, "Approvals"."""
-    reservation: builtins.str
+    reservation: _builtins.str
     """Protocol 3. The approver's reservation, such as "lid dented": at most 1,000 bytes."""
     def __init__(
         self,
         *,
-        approval: builtins.int = ...,
-        hash: builtins.bytes = ...,
-        reservation: builtins.str = ...,
+        approval: _builtins.int = ...,
+        hash: _builtins.bytes = ...,
+        reservation: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["approval", b"approval", "hash", b"hash", "reservation", b"reservation"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval", b"approval", "hash", b"hash", "reservation", b"reservation"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Approve = Approve
+Global___Approve: _TypeAlias = Approve  # noqa: Y015
 
-@typing.final
-class Decline(google.protobuf.message.Message):
+@_typing.final
+class Decline(_message.Message):
     """Declines for one party of an approval, as the first author. The asker withdraws it instead, and so
     does an admin of the asker's member who is no party.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    APPROVAL_FIELD_NUMBER: builtins.int
-    HASH_FIELD_NUMBER: builtins.int
-    REASON_FIELD_NUMBER: builtins.int
-    approval: builtins.int
+    APPROVAL_FIELD_NUMBER: _builtins.int
+    HASH_FIELD_NUMBER: _builtins.int
+    REASON_FIELD_NUMBER: _builtins.int
+    approval: _builtins.int
     """The approval's number."""
-    hash: builtins.bytes
+    hash: _builtins.bytes
     """The hash of what is declined, 32 bytes."""
-    reason: builtins.str
+    reason: _builtins.str
     """Why: at most 1,000 bytes."""
     def __init__(
         self,
         *,
-        approval: builtins.int = ...,
-        hash: builtins.bytes = ...,
-        reason: builtins.str = ...,
+        approval: _builtins.int = ...,
+        hash: _builtins.bytes = ...,
+        reason: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["approval", b"approval", "hash", b"hash", "reason", b"reason"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval", b"approval", "hash", b"hash", "reason", b"reason"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Decline = Decline
+Global___Decline: _TypeAlias = Decline  # noqa: Y015

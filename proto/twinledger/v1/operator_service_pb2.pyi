@@ -3,28 +3,28 @@
 isort:skip_file
 For the operator of one node."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.internal.enum_type_wrapper
-import google.protobuf.message
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+import builtins as _builtins
 import sys
-import typing
+import typing as _typing
 
-if sys.version_info >= (3, 10):
-    import typing as typing_extensions
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
 else:
-    import typing_extensions
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+DESCRIPTOR: _descriptor.FileDescriptor
 
 class _NodeRole:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _NodeRoleEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_NodeRole.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _NodeRoleEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_NodeRole.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     NODE_ROLE_UNSPECIFIED: _NodeRole.ValueType  # 0
     """Not known yet."""
     NODE_ROLE_FOLLOWER: _NodeRole.ValueType  # 1
@@ -53,593 +53,676 @@ NODE_ROLE_LEADER: NodeRole.ValueType  # 4
 """Orders transactions."""
 NODE_ROLE_LEARNER: NodeRole.ValueType  # 5
 """Receives the log without a vote."""
-global___NodeRole = NodeRole
+Global___NodeRole: _TypeAlias = NodeRole  # noqa: Y015
 
-@typing.final
-class PeerStatus(google.protobuf.message.Message):
+@_typing.final
+class PeerStatus(_message.Message):
     """How this node sees another."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NODE_ID_FIELD_NUMBER: builtins.int
-    ADDRESS_FIELD_NUMBER: builtins.int
-    CONNECTED_FIELD_NUMBER: builtins.int
-    MATCH_HEIGHT_FIELD_NUMBER: builtins.int
-    CLOCK_AHEAD_US_FIELD_NUMBER: builtins.int
-    ROUND_TRIP_US_FIELD_NUMBER: builtins.int
-    REACHES_NODE_FIELD_NUMBER: builtins.int
-    node_id: builtins.str
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    ADDRESS_FIELD_NUMBER: _builtins.int
+    CONNECTED_FIELD_NUMBER: _builtins.int
+    MATCH_HEIGHT_FIELD_NUMBER: _builtins.int
+    CLOCK_AHEAD_US_FIELD_NUMBER: _builtins.int
+    ROUND_TRIP_US_FIELD_NUMBER: _builtins.int
+    REACHES_NODE_FIELD_NUMBER: _builtins.int
+    node_id: _builtins.str
     """The other node."""
-    address: builtins.str
+    address: _builtins.str
     """Its peer address, host:port."""
-    connected: builtins.bool
+    connected: _builtins.bool
     """True while the stream to it is up."""
-    match_height: builtins.int
+    match_height: _builtins.int
     """The last height known to be on its disk; 0 unless this node leads."""
-    clock_ahead_us: builtins.int
+    clock_ahead_us: _builtins.int
     """How far its clock is ahead of the agreed time, in microseconds; absent while unknown."""
-    round_trip_us: builtins.int
+    round_trip_us: _builtins.int
     """How many microseconds a message takes to it and back; absent while that is not known."""
-    reaches_node: builtins.bool
+    reaches_node: _builtins.bool
     """True while its messages reach this node, which is the other direction than that of `connected`.
     Absent in release 1.0.0.
     """
     def __init__(
         self,
         *,
-        node_id: builtins.str = ...,
-        address: builtins.str = ...,
-        connected: builtins.bool = ...,
-        match_height: builtins.int = ...,
-        clock_ahead_us: builtins.int | None = ...,
-        round_trip_us: builtins.int | None = ...,
-        reaches_node: builtins.bool | None = ...,
+        node_id: _builtins.str = ...,
+        address: _builtins.str = ...,
+        connected: _builtins.bool = ...,
+        match_height: _builtins.int = ...,
+        clock_ahead_us: _builtins.int | None = ...,
+        round_trip_us: _builtins.int | None = ...,
+        reaches_node: _builtins.bool | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_clock_ahead_us", b"_clock_ahead_us", "_reaches_node", b"_reaches_node", "_round_trip_us", b"_round_trip_us", "clock_ahead_us", b"clock_ahead_us", "reaches_node", b"reaches_node", "round_trip_us", b"round_trip_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_clock_ahead_us", b"_clock_ahead_us", "_reaches_node", b"_reaches_node", "_round_trip_us", b"_round_trip_us", "address", b"address", "clock_ahead_us", b"clock_ahead_us", "connected", b"connected", "match_height", b"match_height", "node_id", b"node_id", "reaches_node", b"reaches_node", "round_trip_us", b"round_trip_us"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_clock_ahead_us", b"_clock_ahead_us"]) -> typing.Literal["clock_ahead_us"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_reaches_node", b"_reaches_node"]) -> typing.Literal["reaches_node"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_round_trip_us", b"_round_trip_us"]) -> typing.Literal["round_trip_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_clock_ahead_us", b"_clock_ahead_us", "_reaches_node", b"_reaches_node", "_round_trip_us", b"_round_trip_us", "clock_ahead_us", b"clock_ahead_us", "reaches_node", b"reaches_node", "round_trip_us", b"round_trip_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_clock_ahead_us", b"_clock_ahead_us", "_reaches_node", b"_reaches_node", "_round_trip_us", b"_round_trip_us", "address", b"address", "clock_ahead_us", b"clock_ahead_us", "connected", b"connected", "match_height", b"match_height", "node_id", b"node_id", "reaches_node", b"reaches_node", "round_trip_us", b"round_trip_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__clock_ahead_us: _TypeAlias = _typing.Literal["clock_ahead_us"]  # noqa: Y015
+    _WhichOneofArgType__clock_ahead_us: _TypeAlias = _typing.Literal["_clock_ahead_us", b"_clock_ahead_us"]  # noqa: Y015
+    _WhichOneofReturnType__reaches_node: _TypeAlias = _typing.Literal["reaches_node"]  # noqa: Y015
+    _WhichOneofArgType__reaches_node: _TypeAlias = _typing.Literal["_reaches_node", b"_reaches_node"]  # noqa: Y015
+    _WhichOneofReturnType__round_trip_us: _TypeAlias = _typing.Literal["round_trip_us"]  # noqa: Y015
+    _WhichOneofArgType__round_trip_us: _TypeAlias = _typing.Literal["_round_trip_us", b"_round_trip_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__clock_ahead_us) -> _WhichOneofReturnType__clock_ahead_us | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__reaches_node) -> _WhichOneofReturnType__reaches_node | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__round_trip_us) -> _WhichOneofReturnType__round_trip_us | None: ...
 
-global___PeerStatus = PeerStatus
+Global___PeerStatus: _TypeAlias = PeerStatus  # noqa: Y015
 
-@typing.final
-class BackupRequest(google.protobuf.message.Message):
+@_typing.final
+class BackupRequest(_message.Message):
     """Asks for a full or incremental backup."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    AFTER_HEIGHT_FIELD_NUMBER: builtins.int
-    SNAPSHOT_ID_FIELD_NUMBER: builtins.int
-    after_height: builtins.int
+    AFTER_HEIGHT_FIELD_NUMBER: _builtins.int
+    SNAPSHOT_ID_FIELD_NUMBER: _builtins.int
+    after_height: _builtins.int
     """The last height that the caller has; 0 for none."""
-    snapshot_id: builtins.bytes
+    snapshot_id: _builtins.bytes
     """The newest snapshot that the caller has completely; empty for none."""
     def __init__(
         self,
         *,
-        after_height: builtins.int = ...,
-        snapshot_id: builtins.bytes = ...,
+        after_height: _builtins.int = ...,
+        snapshot_id: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_height", b"after_height", "snapshot_id", b"snapshot_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_height", b"after_height", "snapshot_id", b"snapshot_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___BackupRequest = BackupRequest
+Global___BackupRequest: _TypeAlias = BackupRequest  # noqa: Y015
 
-@typing.final
-class BackupResponse(google.protobuf.message.Message):
+@_typing.final
+class BackupResponse(_message.Message):
     """One part of a backup, in this order."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    GENESIS_FIELD_NUMBER: builtins.int
-    CERTIFICATES_FIELD_NUMBER: builtins.int
-    MANIFEST_FIELD_NUMBER: builtins.int
-    MANIFEST_PART_FIELD_NUMBER: builtins.int
-    CHUNK_FIELD_NUMBER: builtins.int
-    BLOCKS_FIELD_NUMBER: builtins.int
-    NEWEST_CERTIFICATE_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    genesis: builtins.bytes
+    GENESIS_FIELD_NUMBER: _builtins.int
+    CERTIFICATES_FIELD_NUMBER: _builtins.int
+    MANIFEST_FIELD_NUMBER: _builtins.int
+    MANIFEST_PART_FIELD_NUMBER: _builtins.int
+    CHUNK_FIELD_NUMBER: _builtins.int
+    BLOCKS_FIELD_NUMBER: _builtins.int
+    NEWEST_CERTIFICATE_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    genesis: _builtins.bytes
     """The genesis file with its signatures."""
-    certificates: builtins.bytes
+    certificates: _builtins.bytes
     """The certificates of every change of the witnesses: a canonical list of notes."""
-    manifest: builtins.bytes
+    manifest: _builtins.bytes
     """A snapshot's manifest, when the log does not begin at genesis."""
-    manifest_part: builtins.bytes
+    manifest_part: _builtins.bytes
     """A leading part of a manifest of over 48 MiB, whose last part is `manifest`."""
-    chunk: builtins.bytes
+    chunk: _builtins.bytes
     """The next chunk of the snapshot. Chunks that the caller's newest snapshot also has are
     skipped.
     """
-    blocks: builtins.bytes
+    blocks: _builtins.bytes
     """Log entries, ascending, each a record as in a snapshot's chunk."""
-    newest_certificate: builtins.bytes
+    newest_certificate: _builtins.bytes
     """The node's newest certificate, if it has one: a note. The parts before it reach its head."""
-    height: builtins.int
+    height: _builtins.int
     """The last part: the height at which the backup ends."""
     def __init__(
         self,
         *,
-        genesis: builtins.bytes = ...,
-        certificates: builtins.bytes = ...,
-        manifest: builtins.bytes = ...,
-        manifest_part: builtins.bytes = ...,
-        chunk: builtins.bytes = ...,
-        blocks: builtins.bytes = ...,
-        newest_certificate: builtins.bytes = ...,
-        height: builtins.int = ...,
+        genesis: _builtins.bytes = ...,
+        certificates: _builtins.bytes = ...,
+        manifest: _builtins.bytes = ...,
+        manifest_part: _builtins.bytes = ...,
+        chunk: _builtins.bytes = ...,
+        blocks: _builtins.bytes = ...,
+        newest_certificate: _builtins.bytes = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "manifest_part", b"manifest_part", "newest_certificate", b"newest_certificate", "part", b"part"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "manifest_part", b"manifest_part", "newest_certificate", b"newest_certificate", "part", b"part"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["genesis", "certificates", "manifest", "manifest_part", "chunk", "blocks", "newest_certificate", "height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "manifest_part", b"manifest_part", "newest_certificate", b"newest_certificate", "part", b"part"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["blocks", b"blocks", "certificates", b"certificates", "chunk", b"chunk", "genesis", b"genesis", "height", b"height", "manifest", b"manifest", "manifest_part", b"manifest_part", "newest_certificate", b"newest_certificate", "part", b"part"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_part: _TypeAlias = _typing.Literal["genesis", "certificates", "manifest", "manifest_part", "chunk", "blocks", "newest_certificate", "height"]  # noqa: Y015
+    _WhichOneofArgType_part: _TypeAlias = _typing.Literal["part", b"part"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_part) -> _WhichOneofReturnType_part | None: ...
 
-global___BackupResponse = BackupResponse
+Global___BackupResponse: _TypeAlias = BackupResponse  # noqa: Y015
 
-@typing.final
-class CertificateValidity(google.protobuf.message.Message):
+@_typing.final
+class CertificateValidity(_message.Message):
     """The expiry of a node's newest transport certificate."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NODE_ID_FIELD_NUMBER: builtins.int
-    VALID_UNTIL_US_FIELD_NUMBER: builtins.int
-    DAYS_LEFT_FIELD_NUMBER: builtins.int
-    node_id: builtins.str
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    VALID_UNTIL_US_FIELD_NUMBER: _builtins.int
+    DAYS_LEFT_FIELD_NUMBER: _builtins.int
+    node_id: _builtins.str
     """The node."""
-    valid_until_us: builtins.int
+    valid_until_us: _builtins.int
     """Microseconds since 1970."""
-    days_left: builtins.int
+    days_left: _builtins.int
     """Whole days from now, rounded up; 0 or less once it has expired."""
     def __init__(
         self,
         *,
-        node_id: builtins.str = ...,
-        valid_until_us: builtins.int = ...,
-        days_left: builtins.int = ...,
+        node_id: _builtins.str = ...,
+        valid_until_us: _builtins.int = ...,
+        days_left: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["days_left", b"days_left", "node_id", b"node_id", "valid_until_us", b"valid_until_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["days_left", b"days_left", "node_id", b"node_id", "valid_until_us", b"valid_until_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___CertificateValidity = CertificateValidity
+Global___CertificateValidity: _TypeAlias = CertificateValidity  # noqa: Y015
 
-@typing.final
-class GetStatusRequest(google.protobuf.message.Message):
+@_typing.final
+class GetStatusRequest(_message.Message):
     """Asks for the state."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
     def __init__(
         self,
     ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetStatusRequest = GetStatusRequest
+Global___GetStatusRequest: _TypeAlias = GetStatusRequest  # noqa: Y015
 
-@typing.final
-class GetStatusResponse(google.protobuf.message.Message):
+@_typing.final
+class GetStatusResponse(_message.Message):
     """The state of a node."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NODE_ID_FIELD_NUMBER: builtins.int
-    MEMBER_FIELD_NUMBER: builtins.int
-    CHAIN_ID_FIELD_NUMBER: builtins.int
-    ROLE_FIELD_NUMBER: builtins.int
-    TERM_FIELD_NUMBER: builtins.int
-    LEADER_ID_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    COMMITTED_HEIGHT_FIELD_NUMBER: builtins.int
-    APPLIED_HEIGHT_FIELD_NUMBER: builtins.int
-    HEAD_FIELD_NUMBER: builtins.int
-    BLOCK_TIME_US_FIELD_NUMBER: builtins.int
-    POOL_TRANSACTIONS_FIELD_NUMBER: builtins.int
-    POOL_BYTES_FIELD_NUMBER: builtins.int
-    POOL_CAPACITY_FIELD_NUMBER: builtins.int
-    PEERS_FIELD_NUMBER: builtins.int
-    DISK_FREE_BYTES_FIELD_NUMBER: builtins.int
-    UPTIME_US_FIELD_NUMBER: builtins.int
-    VERSION_FIELD_NUMBER: builtins.int
-    WARNINGS_FIELD_NUMBER: builtins.int
-    CERTIFIED_HEIGHT_FIELD_NUMBER: builtins.int
-    CERTIFIED_AT_S_FIELD_NUMBER: builtins.int
-    SIGNED_HEIGHT_FIELD_NUMBER: builtins.int
-    EVIDENCE_COUNT_FIELD_NUMBER: builtins.int
-    CERTIFICATES_FIELD_NUMBER: builtins.int
-    SHUT_OUT_FIELD_NUMBER: builtins.int
-    CLOCK_AHEAD_US_FIELD_NUMBER: builtins.int
-    READY_FIELD_NUMBER: builtins.int
-    BACKED_UP_AT_US_FIELD_NUMBER: builtins.int
-    PROPOSAL_EXPIRES_AT_US_FIELD_NUMBER: builtins.int
-    PROTOCOL_VERSIONS_FIELD_NUMBER: builtins.int
-    PROTOCOL_FIELD_NUMBER: builtins.int
-    PENDING_PROTOCOL_FIELD_NUMBER: builtins.int
-    PENDING_PROTOCOL_HEIGHT_FIELD_NUMBER: builtins.int
-    GROWTH_FIELD_NUMBER: builtins.int
-    PRIVATE_SERIES_FIELD_NUMBER: builtins.int
-    node_id: builtins.str
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    MEMBER_FIELD_NUMBER: _builtins.int
+    CHAIN_ID_FIELD_NUMBER: _builtins.int
+    ROLE_FIELD_NUMBER: _builtins.int
+    TERM_FIELD_NUMBER: _builtins.int
+    LEADER_ID_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    COMMITTED_HEIGHT_FIELD_NUMBER: _builtins.int
+    APPLIED_HEIGHT_FIELD_NUMBER: _builtins.int
+    HEAD_FIELD_NUMBER: _builtins.int
+    BLOCK_TIME_US_FIELD_NUMBER: _builtins.int
+    POOL_TRANSACTIONS_FIELD_NUMBER: _builtins.int
+    POOL_BYTES_FIELD_NUMBER: _builtins.int
+    POOL_CAPACITY_FIELD_NUMBER: _builtins.int
+    PEERS_FIELD_NUMBER: _builtins.int
+    DISK_FREE_BYTES_FIELD_NUMBER: _builtins.int
+    UPTIME_US_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    WARNINGS_FIELD_NUMBER: _builtins.int
+    CERTIFIED_HEIGHT_FIELD_NUMBER: _builtins.int
+    CERTIFIED_AT_S_FIELD_NUMBER: _builtins.int
+    SIGNED_HEIGHT_FIELD_NUMBER: _builtins.int
+    EVIDENCE_COUNT_FIELD_NUMBER: _builtins.int
+    CERTIFICATES_FIELD_NUMBER: _builtins.int
+    SHUT_OUT_FIELD_NUMBER: _builtins.int
+    CLOCK_AHEAD_US_FIELD_NUMBER: _builtins.int
+    READY_FIELD_NUMBER: _builtins.int
+    BACKED_UP_AT_US_FIELD_NUMBER: _builtins.int
+    PROPOSAL_EXPIRES_AT_US_FIELD_NUMBER: _builtins.int
+    PROTOCOL_VERSIONS_FIELD_NUMBER: _builtins.int
+    PROTOCOL_FIELD_NUMBER: _builtins.int
+    PENDING_PROTOCOL_FIELD_NUMBER: _builtins.int
+    PENDING_PROTOCOL_HEIGHT_FIELD_NUMBER: _builtins.int
+    GROWTH_FIELD_NUMBER: _builtins.int
+    PRIVATE_SERIES_FIELD_NUMBER: _builtins.int
+    node_id: _builtins.str
     """The node's id."""
-    member: builtins.str
+    member: _builtins.str
     """The member that runs it."""
-    chain_id: builtins.bytes
+    chain_id: _builtins.bytes
     """The chain's id, 32 bytes."""
-    role: global___NodeRole.ValueType
+    role: Global___NodeRole.ValueType
     """Its role in consensus."""
-    term: builtins.int
+    term: _builtins.int
     """The current term."""
-    leader_id: builtins.str
+    leader_id: _builtins.str
     """The leader it follows; empty when it knows none."""
-    height: builtins.int
+    height: _builtins.int
     """The last height in its log, committed or not."""
-    committed_height: builtins.int
+    committed_height: _builtins.int
     """The last height known to be committed."""
-    applied_height: builtins.int
+    applied_height: _builtins.int
     """The last executed height."""
-    head: builtins.bytes
+    head: _builtins.bytes
     """The hash of the header at applied_height, 32 bytes."""
-    block_time_us: builtins.int
+    block_time_us: _builtins.int
     """The block time at applied_height; microseconds since 1970."""
-    pool_transactions: builtins.int
+    pool_transactions: _builtins.int
     """Transactions waiting here."""
-    pool_bytes: builtins.int
+    pool_bytes: _builtins.int
     """Bytes waiting here."""
-    pool_capacity: builtins.int
+    pool_capacity: _builtins.int
     """The most transactions that the pool holds."""
-    disk_free_bytes: builtins.int
+    disk_free_bytes: _builtins.int
     """Free space on the disk of the data folder, bytes."""
-    uptime_us: builtins.int
+    uptime_us: _builtins.int
     """Time since the process started, microseconds."""
-    version: builtins.str
+    version: _builtins.str
     """The program's version."""
-    certified_height: builtins.int
+    certified_height: _builtins.int
     """The height of the newest certificate; absent while there is none."""
-    certified_at_s: builtins.int
+    certified_at_s: _builtins.int
     """The time of that certificate's oldest cosignature; seconds since 1970."""
-    signed_height: builtins.int
+    signed_height: _builtins.int
     """The height of the newest head that this node signed; absent when it signed none."""
-    evidence_count: builtins.int
+    evidence_count: _builtins.int
     """How many witnesses are convicted of signing two histories; see LedgerService.ListEvidence."""
-    clock_ahead_us: builtins.int
+    clock_ahead_us: _builtins.int
     """How far this machine's clock is ahead of the agreed time, which is the median of the clocks of
     the connected nodes; microseconds.
     """
-    ready: builtins.bool
+    ready: _builtins.bool
     """Whether clients should be sent to it, as its health service says; absent in release 1.0.0."""
-    backed_up_at_us: builtins.int
+    backed_up_at_us: _builtins.int
     """When it last sent a whole backup; microseconds since 1970, 0 if it never did. Absent in release
     1.0.0.
     """
-    proposal_expires_at_us: builtins.int
+    proposal_expires_at_us: _builtins.int
     """When the next open proposal expires; microseconds since 1970. Absent if none is open."""
-    protocol: builtins.int
+    protocol: _builtins.int
     """The protocol version of the next block; absent in release 1.0.0."""
-    pending_protocol: builtins.int
+    pending_protocol: _builtins.int
     """A newer version that is agreed on, but has not begun; absent if there is none."""
-    pending_protocol_height: builtins.int
+    pending_protocol_height: _builtins.int
     """The first block of that version."""
-    @property
-    def peers(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PeerStatus]:
+    @_builtins.property
+    def peers(self) -> _containers.RepeatedCompositeFieldContainer[Global___PeerStatus]:
         """The other nodes."""
 
-    @property
-    def warnings(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def warnings(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Current warnings for the operator, one sentence each."""
 
-    @property
-    def certificates(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___CertificateValidity]:
+    @_builtins.property
+    def certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___CertificateValidity]:
         """The expiry of the nodes' transport certificates, ordered by node id."""
 
-    @property
-    def shut_out(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def shut_out(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The members that this node's operator shut out, in the order of their names."""
 
-    @property
-    def protocol_versions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def protocol_versions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The protocol versions that it executes, ascending. Empty in release 1.0.0, which executes 1."""
 
-    @property
-    def growth(self) -> global___Growth:
+    @_builtins.property
+    def growth(self) -> Global___Growth:
         """How fast its data grows. Absent in releases 1.0.0 and 1.1.0."""
 
-    @property
-    def private_series(self) -> global___HeldSeries:
+    @_builtins.property
+    def private_series(self) -> Global___HeldSeries:
         """The private series that it holds; absent if there are none."""
 
     def __init__(
         self,
         *,
-        node_id: builtins.str = ...,
-        member: builtins.str = ...,
-        chain_id: builtins.bytes = ...,
-        role: global___NodeRole.ValueType = ...,
-        term: builtins.int = ...,
-        leader_id: builtins.str = ...,
-        height: builtins.int = ...,
-        committed_height: builtins.int = ...,
-        applied_height: builtins.int = ...,
-        head: builtins.bytes = ...,
-        block_time_us: builtins.int = ...,
-        pool_transactions: builtins.int = ...,
-        pool_bytes: builtins.int = ...,
-        pool_capacity: builtins.int = ...,
-        peers: collections.abc.Iterable[global___PeerStatus] | None = ...,
-        disk_free_bytes: builtins.int = ...,
-        uptime_us: builtins.int = ...,
-        version: builtins.str = ...,
-        warnings: collections.abc.Iterable[builtins.str] | None = ...,
-        certified_height: builtins.int | None = ...,
-        certified_at_s: builtins.int = ...,
-        signed_height: builtins.int | None = ...,
-        evidence_count: builtins.int = ...,
-        certificates: collections.abc.Iterable[global___CertificateValidity] | None = ...,
-        shut_out: collections.abc.Iterable[builtins.str] | None = ...,
-        clock_ahead_us: builtins.int = ...,
-        ready: builtins.bool | None = ...,
-        backed_up_at_us: builtins.int | None = ...,
-        proposal_expires_at_us: builtins.int | None = ...,
-        protocol_versions: collections.abc.Iterable[builtins.int] | None = ...,
-        protocol: builtins.int | None = ...,
-        pending_protocol: builtins.int | None = ...,
-        pending_protocol_height: builtins.int | None = ...,
-        growth: global___Growth | None = ...,
-        private_series: global___HeldSeries | None = ...,
+        node_id: _builtins.str = ...,
+        member: _builtins.str = ...,
+        chain_id: _builtins.bytes = ...,
+        role: Global___NodeRole.ValueType = ...,
+        term: _builtins.int = ...,
+        leader_id: _builtins.str = ...,
+        height: _builtins.int = ...,
+        committed_height: _builtins.int = ...,
+        applied_height: _builtins.int = ...,
+        head: _builtins.bytes = ...,
+        block_time_us: _builtins.int = ...,
+        pool_transactions: _builtins.int = ...,
+        pool_bytes: _builtins.int = ...,
+        pool_capacity: _builtins.int = ...,
+        peers: _abc.Iterable[Global___PeerStatus] | None = ...,
+        disk_free_bytes: _builtins.int = ...,
+        uptime_us: _builtins.int = ...,
+        version: _builtins.str = ...,
+        warnings: _abc.Iterable[_builtins.str] | None = ...,
+        certified_height: _builtins.int | None = ...,
+        certified_at_s: _builtins.int = ...,
+        signed_height: _builtins.int | None = ...,
+        evidence_count: _builtins.int = ...,
+        certificates: _abc.Iterable[Global___CertificateValidity] | None = ...,
+        shut_out: _abc.Iterable[_builtins.str] | None = ...,
+        clock_ahead_us: _builtins.int = ...,
+        ready: _builtins.bool | None = ...,
+        backed_up_at_us: _builtins.int | None = ...,
+        proposal_expires_at_us: _builtins.int | None = ...,
+        protocol_versions: _abc.Iterable[_builtins.int] | None = ...,
+        protocol: _builtins.int | None = ...,
+        pending_protocol: _builtins.int | None = ...,
+        pending_protocol_height: _builtins.int | None = ...,
+        growth: Global___Growth | None = ...,
+        private_series: Global___HeldSeries | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "growth", b"growth", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_backed_up_at_us", b"_backed_up_at_us"]) -> typing.Literal["backed_up_at_us"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_certified_height", b"_certified_height"]) -> typing.Literal["certified_height"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_pending_protocol", b"_pending_protocol"]) -> typing.Literal["pending_protocol"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_pending_protocol_height", b"_pending_protocol_height"]) -> typing.Literal["pending_protocol_height"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_proposal_expires_at_us", b"_proposal_expires_at_us"]) -> typing.Literal["proposal_expires_at_us"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_protocol", b"_protocol"]) -> typing.Literal["protocol"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_ready", b"_ready"]) -> typing.Literal["ready"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_signed_height", b"_signed_height"]) -> typing.Literal["signed_height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "growth", b"growth", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__backed_up_at_us: _TypeAlias = _typing.Literal["backed_up_at_us"]  # noqa: Y015
+    _WhichOneofArgType__backed_up_at_us: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us"]  # noqa: Y015
+    _WhichOneofReturnType__certified_height: _TypeAlias = _typing.Literal["certified_height"]  # noqa: Y015
+    _WhichOneofArgType__certified_height: _TypeAlias = _typing.Literal["_certified_height", b"_certified_height"]  # noqa: Y015
+    _WhichOneofReturnType__pending_protocol: _TypeAlias = _typing.Literal["pending_protocol"]  # noqa: Y015
+    _WhichOneofArgType__pending_protocol: _TypeAlias = _typing.Literal["_pending_protocol", b"_pending_protocol"]  # noqa: Y015
+    _WhichOneofReturnType__pending_protocol_height: _TypeAlias = _typing.Literal["pending_protocol_height"]  # noqa: Y015
+    _WhichOneofArgType__pending_protocol_height: _TypeAlias = _typing.Literal["_pending_protocol_height", b"_pending_protocol_height"]  # noqa: Y015
+    _WhichOneofReturnType__proposal_expires_at_us: _TypeAlias = _typing.Literal["proposal_expires_at_us"]  # noqa: Y015
+    _WhichOneofArgType__proposal_expires_at_us: _TypeAlias = _typing.Literal["_proposal_expires_at_us", b"_proposal_expires_at_us"]  # noqa: Y015
+    _WhichOneofReturnType__protocol: _TypeAlias = _typing.Literal["protocol"]  # noqa: Y015
+    _WhichOneofArgType__protocol: _TypeAlias = _typing.Literal["_protocol", b"_protocol"]  # noqa: Y015
+    _WhichOneofReturnType__ready: _TypeAlias = _typing.Literal["ready"]  # noqa: Y015
+    _WhichOneofArgType__ready: _TypeAlias = _typing.Literal["_ready", b"_ready"]  # noqa: Y015
+    _WhichOneofReturnType__signed_height: _TypeAlias = _typing.Literal["signed_height"]  # noqa: Y015
+    _WhichOneofArgType__signed_height: _TypeAlias = _typing.Literal["_signed_height", b"_signed_height"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__backed_up_at_us) -> _WhichOneofReturnType__backed_up_at_us | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__certified_height) -> _WhichOneofReturnType__certified_height | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__pending_protocol) -> _WhichOneofReturnType__pending_protocol | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__pending_protocol_height) -> _WhichOneofReturnType__pending_protocol_height | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__proposal_expires_at_us) -> _WhichOneofReturnType__proposal_expires_at_us | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__protocol) -> _WhichOneofReturnType__protocol | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__ready) -> _WhichOneofReturnType__ready | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__signed_height) -> _WhichOneofReturnType__signed_height | None: ...
 
-global___GetStatusResponse = GetStatusResponse
+Global___GetStatusResponse: _TypeAlias = GetStatusResponse  # noqa: Y015
 
-@typing.final
-class Growth(google.protobuf.message.Message):
+@_typing.final
+class Growth(_message.Message):
     """The growth of a node's data, from readings that are five minutes apart."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    STORED_BYTES_FIELD_NUMBER: builtins.int
-    BYTES_PER_DAY_FIELD_NUMBER: builtins.int
-    MEASURED_S_FIELD_NUMBER: builtins.int
-    DAYS_UNTIL_FULL_FIELD_NUMBER: builtins.int
-    WRITERS_FIELD_NUMBER: builtins.int
-    stored_bytes: builtins.int
+    STORED_BYTES_FIELD_NUMBER: _builtins.int
+    BYTES_PER_DAY_FIELD_NUMBER: _builtins.int
+    MEASURED_S_FIELD_NUMBER: _builtins.int
+    DAYS_UNTIL_FULL_FIELD_NUMBER: _builtins.int
+    WRITERS_FIELD_NUMBER: _builtins.int
+    stored_bytes: _builtins.int
     """The size of its log, chain and heads at the newest reading; absent before the first."""
-    bytes_per_day: builtins.int
+    bytes_per_day: _builtins.int
     """Their growth over the last day, apart from a single drop; absent in the first ten minutes."""
-    measured_s: builtins.int
+    measured_s: _builtins.int
     """The seconds over which that was measured."""
-    days_until_full: builtins.float
+    days_until_full: _builtins.float
     """The days until it refuses writes, at that rate or at the rate at which its disk fills if that
     is higher. Absent if that is unknown, or nothing grows.
     """
-    @property
-    def writers(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___WriterShare]:
+    @_builtins.property
+    def writers(self) -> _containers.RepeatedCompositeFieldContainer[Global___WriterShare]:
         """Up to five identities that wrote most, the largest first. Only for admins and auditors."""
 
     def __init__(
         self,
         *,
-        stored_bytes: builtins.int | None = ...,
-        bytes_per_day: builtins.int | None = ...,
-        measured_s: builtins.int = ...,
-        days_until_full: builtins.float | None = ...,
-        writers: collections.abc.Iterable[global___WriterShare] | None = ...,
+        stored_bytes: _builtins.int | None = ...,
+        bytes_per_day: _builtins.int | None = ...,
+        measured_s: _builtins.int = ...,
+        days_until_full: _builtins.float | None = ...,
+        writers: _abc.Iterable[Global___WriterShare] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_bytes_per_day", b"_bytes_per_day", "_days_until_full", b"_days_until_full", "_stored_bytes", b"_stored_bytes", "bytes_per_day", b"bytes_per_day", "days_until_full", b"days_until_full", "stored_bytes", b"stored_bytes"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_bytes_per_day", b"_bytes_per_day", "_days_until_full", b"_days_until_full", "_stored_bytes", b"_stored_bytes", "bytes_per_day", b"bytes_per_day", "days_until_full", b"days_until_full", "measured_s", b"measured_s", "stored_bytes", b"stored_bytes", "writers", b"writers"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_bytes_per_day", b"_bytes_per_day"]) -> typing.Literal["bytes_per_day"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_days_until_full", b"_days_until_full"]) -> typing.Literal["days_until_full"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_stored_bytes", b"_stored_bytes"]) -> typing.Literal["stored_bytes"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_bytes_per_day", b"_bytes_per_day", "_days_until_full", b"_days_until_full", "_stored_bytes", b"_stored_bytes", "bytes_per_day", b"bytes_per_day", "days_until_full", b"days_until_full", "stored_bytes", b"stored_bytes"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_bytes_per_day", b"_bytes_per_day", "_days_until_full", b"_days_until_full", "_stored_bytes", b"_stored_bytes", "bytes_per_day", b"bytes_per_day", "days_until_full", b"days_until_full", "measured_s", b"measured_s", "stored_bytes", b"stored_bytes", "writers", b"writers"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__bytes_per_day: _TypeAlias = _typing.Literal["bytes_per_day"]  # noqa: Y015
+    _WhichOneofArgType__bytes_per_day: _TypeAlias = _typing.Literal["_bytes_per_day", b"_bytes_per_day"]  # noqa: Y015
+    _WhichOneofReturnType__days_until_full: _TypeAlias = _typing.Literal["days_until_full"]  # noqa: Y015
+    _WhichOneofArgType__days_until_full: _TypeAlias = _typing.Literal["_days_until_full", b"_days_until_full"]  # noqa: Y015
+    _WhichOneofReturnType__stored_bytes: _TypeAlias = _typing.Literal["stored_bytes"]  # noqa: Y015
+    _WhichOneofArgType__stored_bytes: _TypeAlias = _typing.Literal["_stored_bytes", b"_stored_bytes"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__bytes_per_day) -> _WhichOneofReturnType__bytes_per_day | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__days_until_full) -> _WhichOneofReturnType__days_until_full | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__stored_bytes) -> _WhichOneofReturnType__stored_bytes | None: ...
 
-global___Growth = Growth
+Global___Growth: _TypeAlias = Growth  # noqa: Y015
 
-@typing.final
-class WriterShare(google.protobuf.message.Message):
+@_typing.final
+class WriterShare(_message.Message):
     """One identity's part in the growth."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IDENTITY_FIELD_NUMBER: builtins.int
-    SHARE_FIELD_NUMBER: builtins.int
-    identity: builtins.str
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    SHARE_FIELD_NUMBER: _builtins.int
+    identity: _builtins.str
     """The first author of the transactions."""
-    share: builtins.float
+    share: _builtins.float
     """Its estimated part of the recent bytes of transactions and receipts, from 0 to 1."""
     def __init__(
         self,
         *,
-        identity: builtins.str = ...,
-        share: builtins.float = ...,
+        identity: _builtins.str = ...,
+        share: _builtins.float = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["identity", b"identity", "share", b"share"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["identity", b"identity", "share", b"share"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___WriterShare = WriterShare
+Global___WriterShare: _TypeAlias = WriterShare  # noqa: Y015
 
-@typing.final
-class TransferLeadershipRequest(google.protobuf.message.Message):
+@_typing.final
+class TransferLeadershipRequest(_message.Message):
     """Asks for a transfer of leadership."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TO_FIELD_NUMBER: builtins.int
-    CALL_FIELD_NUMBER: builtins.int
-    to: builtins.str
+    TO_FIELD_NUMBER: _builtins.int
+    CALL_FIELD_NUMBER: _builtins.int
+    to: _builtins.str
     """The node that shall lead; empty for the one with the longest log."""
-    call: builtins.bool
+    call: _builtins.bool
     """Call for the replacement of the current leader, which happens when a majority of the voters
     call for it. The call lasts for a minute, or until another node leads.
     """
     def __init__(
         self,
         *,
-        to: builtins.str = ...,
-        call: builtins.bool = ...,
+        to: _builtins.str = ...,
+        call: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["call", b"call", "to", b"to"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["call", b"call", "to", b"to"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TransferLeadershipRequest = TransferLeadershipRequest
+Global___TransferLeadershipRequest: _TypeAlias = TransferLeadershipRequest  # noqa: Y015
 
-@typing.final
-class TransferLeadershipResponse(google.protobuf.message.Message):
+@_typing.final
+class TransferLeadershipResponse(_message.Message):
     """The leader, and the nodes that call for another."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    LEADER_ID_FIELD_NUMBER: builtins.int
-    TERM_FIELD_NUMBER: builtins.int
-    CALLERS_FIELD_NUMBER: builtins.int
-    leader_id: builtins.str
+    LEADER_ID_FIELD_NUMBER: _builtins.int
+    TERM_FIELD_NUMBER: _builtins.int
+    CALLERS_FIELD_NUMBER: _builtins.int
+    leader_id: _builtins.str
     """The node that leads now; empty when none is known."""
-    term: builtins.int
+    term: _builtins.int
     """The current term."""
-    @property
-    def callers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def callers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The nodes whose calls against it count now."""
 
     def __init__(
         self,
         *,
-        leader_id: builtins.str = ...,
-        term: builtins.int = ...,
-        callers: collections.abc.Iterable[builtins.str] | None = ...,
+        leader_id: _builtins.str = ...,
+        term: _builtins.int = ...,
+        callers: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["callers", b"callers", "leader_id", b"leader_id", "term", b"term"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["callers", b"callers", "leader_id", b"leader_id", "term", b"term"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TransferLeadershipResponse = TransferLeadershipResponse
+Global___TransferLeadershipResponse: _TypeAlias = TransferLeadershipResponse  # noqa: Y015
 
-@typing.final
-class DrainRequest(google.protobuf.message.Message):
+@_typing.final
+class DrainRequest(_message.Message):
     """Asks a node to stop accepting writes."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    UNDO_FIELD_NUMBER: builtins.int
-    undo: builtins.bool
+    UNDO_FIELD_NUMBER: _builtins.int
+    undo: _builtins.bool
     """Accept writes again instead."""
     def __init__(
         self,
         *,
-        undo: builtins.bool = ...,
+        undo: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["undo", b"undo"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["undo", b"undo"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___DrainRequest = DrainRequest
+Global___DrainRequest: _TypeAlias = DrainRequest  # noqa: Y015
 
-@typing.final
-class DrainResponse(google.protobuf.message.Message):
+@_typing.final
+class DrainResponse(_message.Message):
     """The progress of draining a node."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    WAITS_FOR_FIELD_NUMBER: builtins.int
-    @property
-    def waits_for(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    WAITS_FOR_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def waits_for(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The reasons why the node may not be stopped yet, one sentence each; none when it is safe."""
 
     def __init__(
         self,
         *,
-        waits_for: collections.abc.Iterable[builtins.str] | None = ...,
+        waits_for: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["waits_for", b"waits_for"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["waits_for", b"waits_for"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___DrainResponse = DrainResponse
+Global___DrainResponse: _TypeAlias = DrainResponse  # noqa: Y015
 
-@typing.final
-class ShutOutRequest(google.protobuf.message.Message):
+@_typing.final
+class ShutOutRequest(_message.Message):
     """Asks a node to shut a member out."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBER_FIELD_NUMBER: builtins.int
-    UNDO_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    MEMBER_FIELD_NUMBER: _builtins.int
+    UNDO_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """The member's name."""
-    undo: builtins.bool
+    undo: _builtins.bool
     """Resume the traffic with its nodes instead."""
     def __init__(
         self,
         *,
-        member: builtins.str = ...,
-        undo: builtins.bool = ...,
+        member: _builtins.str = ...,
+        undo: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["member", b"member", "undo", b"undo"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["member", b"member", "undo", b"undo"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ShutOutRequest = ShutOutRequest
+Global___ShutOutRequest: _TypeAlias = ShutOutRequest  # noqa: Y015
 
-@typing.final
-class ShutOutResponse(google.protobuf.message.Message):
+@_typing.final
+class ShutOutResponse(_message.Message):
     """The members that a node shuts out."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBERS_FIELD_NUMBER: builtins.int
-    WARNINGS_FIELD_NUMBER: builtins.int
-    @property
-    def members(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    MEMBERS_FIELD_NUMBER: _builtins.int
+    WARNINGS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def members(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """All members that are shut out now, in the order of their names."""
 
-    @property
-    def warnings(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def warnings(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The consequences for this node, one sentence each."""
 
     def __init__(
         self,
         *,
-        members: collections.abc.Iterable[builtins.str] | None = ...,
-        warnings: collections.abc.Iterable[builtins.str] | None = ...,
+        members: _abc.Iterable[_builtins.str] | None = ...,
+        warnings: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["members", b"members", "warnings", b"warnings"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["members", b"members", "warnings", b"warnings"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ShutOutResponse = ShutOutResponse
+Global___ShutOutResponse: _TypeAlias = ShutOutResponse  # noqa: Y015
 
-@typing.final
-class HeldSeries(google.protobuf.message.Message):
+@_typing.final
+class HeldSeries(_message.Message):
     """The private series that a node holds."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTIONS_FIELD_NUMBER: builtins.int
-    STORED_BYTES_FIELD_NUMBER: builtins.int
-    MISSING_FILES_FIELD_NUMBER: builtins.int
-    OVERDUE_DAYS_FIELD_NUMBER: builtins.int
-    UNCONFIRMED_ERASURES_FIELD_NUMBER: builtins.int
-    collections: builtins.int
+    COLLECTIONS_FIELD_NUMBER: _builtins.int
+    STORED_BYTES_FIELD_NUMBER: _builtins.int
+    MISSING_FILES_FIELD_NUMBER: _builtins.int
+    OVERDUE_DAYS_FIELD_NUMBER: _builtins.int
+    UNCONFIRMED_ERASURES_FIELD_NUMBER: _builtins.int
+    collections: _builtins.int
     """The number of their collections."""
-    stored_bytes: builtins.int
+    stored_bytes: _builtins.int
     """The size of their segments and seals."""
-    missing_files: builtins.int
+    missing_files: _builtins.int
     """The files that it should have, and could not fetch."""
-    overdue_days: builtins.int
+    overdue_days: _builtins.int
     """The days whose segments a seal should have replaced by now."""
-    unconfirmed_erasures: builtins.int
+    unconfirmed_erasures: _builtins.int
     """The collections in which it or a mirror of its member has not carried out an erasure."""
     def __init__(
         self,
         *,
-        collections: builtins.int = ...,
-        stored_bytes: builtins.int = ...,
-        missing_files: builtins.int = ...,
-        overdue_days: builtins.int = ...,
-        unconfirmed_erasures: builtins.int = ...,
+        collections: _builtins.int = ...,
+        stored_bytes: _builtins.int = ...,
+        missing_files: _builtins.int = ...,
+        overdue_days: _builtins.int = ...,
+        unconfirmed_erasures: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["collections", b"collections", "missing_files", b"missing_files", "overdue_days", b"overdue_days", "stored_bytes", b"stored_bytes", "unconfirmed_erasures", b"unconfirmed_erasures"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["collections", b"collections", "missing_files", b"missing_files", "overdue_days", b"overdue_days", "stored_bytes", b"stored_bytes", "unconfirmed_erasures", b"unconfirmed_erasures"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HeldSeries = HeldSeries
+Global___HeldSeries: _TypeAlias = HeldSeries  # noqa: Y015

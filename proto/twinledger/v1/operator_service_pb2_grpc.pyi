@@ -3,146 +3,122 @@
 isort:skip_file
 For the operator of one node."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.operator_service_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import operator_service_pb2 as _operator_service_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class OperatorServiceStub:
     """Reports this node's status, backs up its chain, and takes it out of service and back in."""
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    GetStatus: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.operator_service_pb2.GetStatusRequest,
-        twinledger.v1.operator_service_pb2.GetStatusResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> OperatorServiceAsyncStub: ...
+    GetStatus: _grpc.UnaryUnaryMultiCallable[_operator_service_pb2.GetStatusRequest, _operator_service_pb2.GetStatusResponse]
     """The node's state in one message."""
-
-    TransferLeadership: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.operator_service_pb2.TransferLeadershipRequest,
-        twinledger.v1.operator_service_pb2.TransferLeadershipResponse,
-    ]
+    TransferLeadership: _grpc.UnaryUnaryMultiCallable[_operator_service_pb2.TransferLeadershipRequest, _operator_service_pb2.TransferLeadershipResponse]
     """Hands leadership from this node to another, and answers once that one leads. Or calls for the
     replacement of the current leader, and answers with the nodes that call for it.
     """
-
-    Drain: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.operator_service_pb2.DrainRequest,
-        twinledger.v1.operator_service_pb2.DrainResponse,
-    ]
+    Drain: _grpc.UnaryUnaryMultiCallable[_operator_service_pb2.DrainRequest, _operator_service_pb2.DrainResponse]
     """Prepares this node for being stopped, or undoes that. Repeating the call reports the progress."""
-
-    ShutOut: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.operator_service_pb2.ShutOutRequest,
-        twinledger.v1.operator_service_pb2.ShutOutResponse,
-    ]
+    ShutOut: _grpc.UnaryUnaryMultiCallable[_operator_service_pb2.ShutOutRequest, _operator_service_pb2.ShutOutResponse]
     """Stops all traffic with the nodes of one member, at once and without the ledger, or undoes that.
     It lasts across restarts, until the ledger has removed the member.
     """
-
-    Backup: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.operator_service_pb2.BackupRequest,
-        twinledger.v1.operator_service_pb2.BackupResponse,
-    ]
+    Backup: _grpc.UnaryStreamMultiCallable[_operator_service_pb2.BackupRequest, _operator_service_pb2.BackupResponse]
     """The chain in parts, up to the height that is committed when the call begins. A backup never
     includes the right to vote or sign. Refused with OVERLOADED while others are being sent.
     """
 
-class OperatorServiceAsyncStub:
+@_typing.type_check_only
+class OperatorServiceAsyncStub(OperatorServiceStub):
     """Reports this node's status, backs up its chain, and takes it out of service and back in."""
 
-    GetStatus: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.operator_service_pb2.GetStatusRequest,
-        twinledger.v1.operator_service_pb2.GetStatusResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    GetStatus: _aio.UnaryUnaryMultiCallable[_operator_service_pb2.GetStatusRequest, _operator_service_pb2.GetStatusResponse]  # type: ignore[assignment]
     """The node's state in one message."""
-
-    TransferLeadership: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.operator_service_pb2.TransferLeadershipRequest,
-        twinledger.v1.operator_service_pb2.TransferLeadershipResponse,
-    ]
+    TransferLeadership: _aio.UnaryUnaryMultiCallable[_operator_service_pb2.TransferLeadershipRequest, _operator_service_pb2.TransferLeadershipResponse]  # type: ignore[assignment]
     """Hands leadership from this node to another, and answers once that one leads. Or calls for the
     replacement of the current leader, and answers with the nodes that call for it.
     """
-
-    Drain: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.operator_service_pb2.DrainRequest,
-        twinledger.v1.operator_service_pb2.DrainResponse,
-    ]
+    Drain: _aio.UnaryUnaryMultiCallable[_operator_service_pb2.DrainRequest, _operator_service_pb2.DrainResponse]  # type: ignore[assignment]
     """Prepares this node for being stopped, or undoes that. Repeating the call reports the progress."""
-
-    ShutOut: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.operator_service_pb2.ShutOutRequest,
-        twinledger.v1.operator_service_pb2.ShutOutResponse,
-    ]
+    ShutOut: _aio.UnaryUnaryMultiCallable[_operator_service_pb2.ShutOutRequest, _operator_service_pb2.ShutOutResponse]  # type: ignore[assignment]
     """Stops all traffic with the nodes of one member, at once and without the ledger, or undoes that.
     It lasts across restarts, until the ledger has removed the member.
     """
-
-    Backup: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.operator_service_pb2.BackupRequest,
-        twinledger.v1.operator_service_pb2.BackupResponse,
-    ]
+    Backup: _aio.UnaryStreamMultiCallable[_operator_service_pb2.BackupRequest, _operator_service_pb2.BackupResponse]  # type: ignore[assignment]
     """The chain in parts, up to the height that is committed when the call begins. A backup never
     includes the right to vote or sign. Refused with OVERLOADED while others are being sent.
     """
 
-class OperatorServiceServicer(metaclass=abc.ABCMeta):
+class OperatorServiceServicer(metaclass=_abc_1.ABCMeta):
     """Reports this node's status, backs up its chain, and takes it out of service and back in."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetStatus(
         self,
-        request: twinledger.v1.operator_service_pb2.GetStatusRequest,
+        request: _operator_service_pb2.GetStatusRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.operator_service_pb2.GetStatusResponse, collections.abc.Awaitable[twinledger.v1.operator_service_pb2.GetStatusResponse]]:
+    ) -> _typing.Union[_operator_service_pb2.GetStatusResponse, _abc.Awaitable[_operator_service_pb2.GetStatusResponse]]:
         """The node's state in one message."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def TransferLeadership(
         self,
-        request: twinledger.v1.operator_service_pb2.TransferLeadershipRequest,
+        request: _operator_service_pb2.TransferLeadershipRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.operator_service_pb2.TransferLeadershipResponse, collections.abc.Awaitable[twinledger.v1.operator_service_pb2.TransferLeadershipResponse]]:
+    ) -> _typing.Union[_operator_service_pb2.TransferLeadershipResponse, _abc.Awaitable[_operator_service_pb2.TransferLeadershipResponse]]:
         """Hands leadership from this node to another, and answers once that one leads. Or calls for the
         replacement of the current leader, and answers with the nodes that call for it.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def Drain(
         self,
-        request: twinledger.v1.operator_service_pb2.DrainRequest,
+        request: _operator_service_pb2.DrainRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.operator_service_pb2.DrainResponse, collections.abc.Awaitable[twinledger.v1.operator_service_pb2.DrainResponse]]:
+    ) -> _typing.Union[_operator_service_pb2.DrainResponse, _abc.Awaitable[_operator_service_pb2.DrainResponse]]:
         """Prepares this node for being stopped, or undoes that. Repeating the call reports the progress."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ShutOut(
         self,
-        request: twinledger.v1.operator_service_pb2.ShutOutRequest,
+        request: _operator_service_pb2.ShutOutRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.operator_service_pb2.ShutOutResponse, collections.abc.Awaitable[twinledger.v1.operator_service_pb2.ShutOutResponse]]:
+    ) -> _typing.Union[_operator_service_pb2.ShutOutResponse, _abc.Awaitable[_operator_service_pb2.ShutOutResponse]]:
         """Stops all traffic with the nodes of one member, at once and without the ledger, or undoes that.
         It lasts across restarts, until the ledger has removed the member.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def Backup(
         self,
-        request: twinledger.v1.operator_service_pb2.BackupRequest,
+        request: _operator_service_pb2.BackupRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.operator_service_pb2.BackupResponse], collections.abc.AsyncIterator[twinledger.v1.operator_service_pb2.BackupResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_operator_service_pb2.BackupResponse], _abc.AsyncIterator[_operator_service_pb2.BackupResponse]]:
         """The chain in parts, up to the height that is committed when the call begins. A backup never
         includes the right to vote or sign. Refused with OVERLOADED while others are being sent.
         """
 
-def add_OperatorServiceServicer_to_server(servicer: OperatorServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_OperatorServiceServicer_to_server(servicer: OperatorServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -3,1128 +3,1277 @@
 isort:skip_file
 Between nodes."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.block_pb2
-import twinledger.v1.ledger_service_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import block_pb2 as _block_pb2
+from twinledger.v1 import ledger_service_pb2 as _ledger_service_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class PeerHello(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class PeerHello(_message.Message):
     """Identifies the sending node."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NODE_ID_FIELD_NUMBER: builtins.int
-    CHAIN_ID_FIELD_NUMBER: builtins.int
-    PROTOCOL_VERSION_FIELD_NUMBER: builtins.int
-    BOOT_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    SIGNED_SIZE_FIELD_NUMBER: builtins.int
-    SIGNED_ROOT_FIELD_NUMBER: builtins.int
-    EPOCH_FIELD_NUMBER: builtins.int
-    node_id: builtins.str
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    CHAIN_ID_FIELD_NUMBER: _builtins.int
+    PROTOCOL_VERSION_FIELD_NUMBER: _builtins.int
+    BOOT_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    SIGNED_SIZE_FIELD_NUMBER: _builtins.int
+    SIGNED_ROOT_FIELD_NUMBER: _builtins.int
+    EPOCH_FIELD_NUMBER: _builtins.int
+    node_id: _builtins.str
     """The sender's node id."""
-    chain_id: builtins.bytes
+    chain_id: _builtins.bytes
     """The chain it orders, 32 bytes."""
-    protocol_version: builtins.int
+    protocol_version: _builtins.int
     """The version of this protocol it speaks; now 1."""
-    boot: builtins.int
+    boot: _builtins.int
     """How often this node has started. A node that reports less than before has lost its disk or was
     restored from a copy, and is refused.
     """
-    height: builtins.int
+    height: _builtins.int
     """The last height that is durable in its log now."""
-    signed_size: builtins.int
+    signed_size: _builtins.int
     """The size of the newest head it ever signed, 0 if none; absent when it may not sign. A node that
     reports less than before has forgotten what it signed, and is refused.
     """
-    signed_root: builtins.bytes
+    signed_root: _builtins.bytes
     """The root of that head, 32 bytes; empty while it signed none."""
-    epoch: builtins.int
+    epoch: _builtins.int
     """The newest epoch that it knows; 0 before the first recovery from a lost quorum. A node that is
     not in the records and reports an older epoch is refused with EPOCH_OVER.
     """
     def __init__(
         self,
         *,
-        node_id: builtins.str = ...,
-        chain_id: builtins.bytes = ...,
-        protocol_version: builtins.int = ...,
-        boot: builtins.int = ...,
-        height: builtins.int = ...,
-        signed_size: builtins.int | None = ...,
-        signed_root: builtins.bytes = ...,
-        epoch: builtins.int = ...,
+        node_id: _builtins.str = ...,
+        chain_id: _builtins.bytes = ...,
+        protocol_version: _builtins.int = ...,
+        boot: _builtins.int = ...,
+        height: _builtins.int = ...,
+        signed_size: _builtins.int | None = ...,
+        signed_root: _builtins.bytes = ...,
+        epoch: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_signed_size", b"_signed_size", "signed_size", b"signed_size"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_signed_size", b"_signed_size", "boot", b"boot", "chain_id", b"chain_id", "epoch", b"epoch", "height", b"height", "node_id", b"node_id", "protocol_version", b"protocol_version", "signed_root", b"signed_root", "signed_size", b"signed_size"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_signed_size", b"_signed_size"]) -> typing.Literal["signed_size"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_signed_size", b"_signed_size", "signed_size", b"signed_size"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_signed_size", b"_signed_size", "boot", b"boot", "chain_id", b"chain_id", "epoch", b"epoch", "height", b"height", "node_id", b"node_id", "protocol_version", b"protocol_version", "signed_root", b"signed_root", "signed_size", b"signed_size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__signed_size: _TypeAlias = _typing.Literal["signed_size"]  # noqa: Y015
+    _WhichOneofArgType__signed_size: _TypeAlias = _typing.Literal["_signed_size", b"_signed_size"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__signed_size) -> _WhichOneofReturnType__signed_size | None: ...
 
-global___PeerHello = PeerHello
+Global___PeerHello: _TypeAlias = PeerHello  # noqa: Y015
 
-@typing.final
-class ExchangeRequest(google.protobuf.message.Message):
+@_typing.final
+class ExchangeRequest(_message.Message):
     """A message of the dialling node."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    CONSENSUS_FIELD_NUMBER: builtins.int
-    COSIGNATURES_FIELD_NUMBER: builtins.int
-    LEADERSHIP_CALL_FIELD_NUMBER: builtins.int
-    CLOCK_SIGNAL_FIELD_NUMBER: builtins.int
-    @property
-    def hello(self) -> global___PeerHello:
+    HELLO_FIELD_NUMBER: _builtins.int
+    CONSENSUS_FIELD_NUMBER: _builtins.int
+    COSIGNATURES_FIELD_NUMBER: _builtins.int
+    LEADERSHIP_CALL_FIELD_NUMBER: _builtins.int
+    CLOCK_SIGNAL_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def hello(self) -> Global___PeerHello:
         """The sender."""
 
-    @property
-    def consensus(self) -> global___ConsensusBatch:
+    @_builtins.property
+    def consensus(self) -> Global___ConsensusBatch:
         """Consensus messages, in order; their sender must be the node of the hello."""
 
-    @property
-    def cosignatures(self) -> global___CosignatureBatch:
+    @_builtins.property
+    def cosignatures(self) -> Global___CosignatureBatch:
         """Heads that witnesses signed."""
 
-    @property
-    def leadership_call(self) -> global___LeadershipCall:
+    @_builtins.property
+    def leadership_call(self) -> Global___LeadershipCall:
         """The node calls for another leader."""
 
-    @property
-    def clock_signal(self) -> global___ClockSignal:
+    @_builtins.property
+    def clock_signal(self) -> Global___ClockSignal:
         """The sender's time."""
 
     def __init__(
         self,
         *,
-        hello: global___PeerHello | None = ...,
-        consensus: global___ConsensusBatch | None = ...,
-        cosignatures: global___CosignatureBatch | None = ...,
-        leadership_call: global___LeadershipCall | None = ...,
-        clock_signal: global___ClockSignal | None = ...,
+        hello: Global___PeerHello | None = ...,
+        consensus: Global___ConsensusBatch | None = ...,
+        cosignatures: Global___CosignatureBatch | None = ...,
+        leadership_call: Global___LeadershipCall | None = ...,
+        clock_signal: Global___ClockSignal | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["clock_signal", b"clock_signal", "consensus", b"consensus", "content", b"content", "cosignatures", b"cosignatures", "hello", b"hello", "leadership_call", b"leadership_call"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["clock_signal", b"clock_signal", "consensus", b"consensus", "content", b"content", "cosignatures", b"cosignatures", "hello", b"hello", "leadership_call", b"leadership_call"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["content", b"content"]) -> typing.Literal["hello", "consensus", "cosignatures", "leadership_call", "clock_signal"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["clock_signal", b"clock_signal", "consensus", b"consensus", "content", b"content", "cosignatures", b"cosignatures", "hello", b"hello", "leadership_call", b"leadership_call"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["clock_signal", b"clock_signal", "consensus", b"consensus", "content", b"content", "cosignatures", b"cosignatures", "hello", b"hello", "leadership_call", b"leadership_call"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_content: _TypeAlias = _typing.Literal["hello", "consensus", "cosignatures", "leadership_call", "clock_signal"]  # noqa: Y015
+    _WhichOneofArgType_content: _TypeAlias = _typing.Literal["content", b"content"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_content) -> _WhichOneofReturnType_content | None: ...
 
-global___ExchangeRequest = ExchangeRequest
+Global___ExchangeRequest: _TypeAlias = ExchangeRequest  # noqa: Y015
 
-@typing.final
-class ClockSignal(google.protobuf.message.Message):
+@_typing.final
+class ClockSignal(_message.Message):
     """A node's time, sent every two seconds; the first signal is answered at once. From these, two
     nodes learn the offset between their clocks and their round-trip time.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TIME_US_FIELD_NUMBER: builtins.int
-    TIMER_US_FIELD_NUMBER: builtins.int
-    ECHOED_US_FIELD_NUMBER: builtins.int
-    HELD_US_FIELD_NUMBER: builtins.int
-    time_us: builtins.int
+    TIME_US_FIELD_NUMBER: _builtins.int
+    TIMER_US_FIELD_NUMBER: _builtins.int
+    ECHOED_US_FIELD_NUMBER: _builtins.int
+    HELD_US_FIELD_NUMBER: _builtins.int
+    time_us: _builtins.int
     """The sender's clock, microseconds since 1970."""
-    timer_us: builtins.int
+    timer_us: _builtins.int
     """The sender's timer, which cannot be set."""
-    echoed_us: builtins.int
+    echoed_us: _builtins.int
     """The timer_us of the newest signal that came from the recipient; absent while none came."""
-    held_us: builtins.int
+    held_us: _builtins.int
     """How long ago that signal came."""
     def __init__(
         self,
         *,
-        time_us: builtins.int = ...,
-        timer_us: builtins.int = ...,
-        echoed_us: builtins.int | None = ...,
-        held_us: builtins.int = ...,
+        time_us: _builtins.int = ...,
+        timer_us: _builtins.int = ...,
+        echoed_us: _builtins.int | None = ...,
+        held_us: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_echoed_us", b"_echoed_us", "echoed_us", b"echoed_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_echoed_us", b"_echoed_us", "echoed_us", b"echoed_us", "held_us", b"held_us", "time_us", b"time_us", "timer_us", b"timer_us"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_echoed_us", b"_echoed_us"]) -> typing.Literal["echoed_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_echoed_us", b"_echoed_us", "echoed_us", b"echoed_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_echoed_us", b"_echoed_us", "echoed_us", b"echoed_us", "held_us", b"held_us", "time_us", b"time_us", "timer_us", b"timer_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__echoed_us: _TypeAlias = _typing.Literal["echoed_us"]  # noqa: Y015
+    _WhichOneofArgType__echoed_us: _TypeAlias = _typing.Literal["_echoed_us", b"_echoed_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__echoed_us) -> _WhichOneofReturnType__echoed_us | None: ...
 
-global___ClockSignal = ClockSignal
+Global___ClockSignal: _TypeAlias = ClockSignal  # noqa: Y015
 
-@typing.final
-class LeadershipCall(google.protobuf.message.Message):
+@_typing.final
+class LeadershipCall(_message.Message):
     """A call for another leader. It counts for five seconds, and is repeated while it lasts."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TERM_FIELD_NUMBER: builtins.int
-    LEADER_ID_FIELD_NUMBER: builtins.int
-    term: builtins.int
+    TERM_FIELD_NUMBER: _builtins.int
+    LEADER_ID_FIELD_NUMBER: _builtins.int
+    term: _builtins.int
     """The term it is about."""
-    leader_id: builtins.str
+    leader_id: _builtins.str
     """The leader of that term."""
     def __init__(
         self,
         *,
-        term: builtins.int = ...,
-        leader_id: builtins.str = ...,
+        term: _builtins.int = ...,
+        leader_id: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["leader_id", b"leader_id", "term", b"term"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["leader_id", b"leader_id", "term", b"term"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___LeadershipCall = LeadershipCall
+Global___LeadershipCall: _TypeAlias = LeadershipCall  # noqa: Y015
 
-@typing.final
-class CosignatureBatch(google.protobuf.message.Message):
+@_typing.final
+class CosignatureBatch(_message.Message):
     """Signed heads: the sender's own, those of a certificate that the leader relays and, occasionally,
     the newest that the sender holds of other witnesses.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COSIGNATURES_FIELD_NUMBER: builtins.int
-    ASKS_FIELD_NUMBER: builtins.int
-    HURRIES_FIELD_NUMBER: builtins.int
-    asks: builtins.bool
+    COSIGNATURES_FIELD_NUMBER: _builtins.int
+    ASKS_FIELD_NUMBER: _builtins.int
+    HURRIES_FIELD_NUMBER: _builtins.int
+    asks: _builtins.bool
     """Asks the receiver to send its cosignatures to the sender too, not only to the leader, for a
     minute.
     """
-    hurries: builtins.bool
+    hurries: _builtins.bool
     """A caller of the sender waits for a certificate: asks the receiver to sign without pauses and,
     if it leads, to announce every commit at once, for a second.
     """
-    @property
-    def cosignatures(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___HeadCosignature]:
+    @_builtins.property
+    def cosignatures(self) -> _containers.RepeatedCompositeFieldContainer[Global___HeadCosignature]:
         """The cosignatures, at most 512."""
 
     def __init__(
         self,
         *,
-        cosignatures: collections.abc.Iterable[global___HeadCosignature] | None = ...,
-        asks: builtins.bool = ...,
-        hurries: builtins.bool = ...,
+        cosignatures: _abc.Iterable[Global___HeadCosignature] | None = ...,
+        asks: _builtins.bool = ...,
+        hurries: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["asks", b"asks", "cosignatures", b"cosignatures", "hurries", b"hurries"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["asks", b"asks", "cosignatures", b"cosignatures", "hurries", b"hurries"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___CosignatureBatch = CosignatureBatch
+Global___CosignatureBatch: _TypeAlias = CosignatureBatch  # noqa: Y015
 
-@typing.final
-class HeadCosignature(google.protobuf.message.Message):
+@_typing.final
+class HeadCosignature(_message.Message):
     """One witness's cosignature/v1 under one head."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SIGNER_FIELD_NUMBER: builtins.int
-    SIZE_FIELD_NUMBER: builtins.int
-    ROOT_FIELD_NUMBER: builtins.int
-    TIMESTAMP_S_FIELD_NUMBER: builtins.int
-    SIGNATURE_FIELD_NUMBER: builtins.int
-    signer: builtins.str
+    SIGNER_FIELD_NUMBER: _builtins.int
+    SIZE_FIELD_NUMBER: _builtins.int
+    ROOT_FIELD_NUMBER: _builtins.int
+    TIMESTAMP_S_FIELD_NUMBER: _builtins.int
+    SIGNATURE_FIELD_NUMBER: _builtins.int
+    signer: _builtins.str
     """The witness's name, member/node."""
-    size: builtins.int
+    size: _builtins.int
     """The head's size."""
-    root: builtins.bytes
+    root: _builtins.bytes
     """The head's root, 32 bytes."""
-    timestamp_s: builtins.int
+    timestamp_s: _builtins.int
     """When it was signed, seconds since 1970."""
-    signature: builtins.bytes
+    signature: _builtins.bytes
     """The signature, 64 bytes."""
     def __init__(
         self,
         *,
-        signer: builtins.str = ...,
-        size: builtins.int = ...,
-        root: builtins.bytes = ...,
-        timestamp_s: builtins.int = ...,
-        signature: builtins.bytes = ...,
+        signer: _builtins.str = ...,
+        size: _builtins.int = ...,
+        root: _builtins.bytes = ...,
+        timestamp_s: _builtins.int = ...,
+        signature: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["root", b"root", "signature", b"signature", "signer", b"signer", "size", b"size", "timestamp_s", b"timestamp_s"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["root", b"root", "signature", b"signature", "signer", b"signer", "size", b"size", "timestamp_s", b"timestamp_s"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HeadCosignature = HeadCosignature
+Global___HeadCosignature: _TypeAlias = HeadCosignature  # noqa: Y015
 
-@typing.final
-class ConsensusBatch(google.protobuf.message.Message):
+@_typing.final
+class ConsensusBatch(_message.Message):
     """The consensus messages that were queued at one moment."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MESSAGES_FIELD_NUMBER: builtins.int
-    @property
-    def messages(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ConsensusMessage]:
+    MESSAGES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def messages(self) -> _containers.RepeatedCompositeFieldContainer[Global___ConsensusMessage]:
         """The messages, at least one."""
 
     def __init__(
         self,
         *,
-        messages: collections.abc.Iterable[global___ConsensusMessage] | None = ...,
+        messages: _abc.Iterable[Global___ConsensusMessage] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["messages", b"messages"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["messages", b"messages"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ConsensusBatch = ConsensusBatch
+Global___ConsensusBatch: _TypeAlias = ConsensusBatch  # noqa: Y015
 
-@typing.final
-class ExchangeResponse(google.protobuf.message.Message):
+@_typing.final
+class ExchangeResponse(_message.Message):
     """The answer of the accepting node."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    @property
-    def hello(self) -> global___PeerHello:
+    HELLO_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def hello(self) -> Global___PeerHello:
         """The answering node. This is the only message in this direction."""
 
     def __init__(
         self,
         *,
-        hello: global___PeerHello | None = ...,
+        hello: Global___PeerHello | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["hello", b"hello"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ExchangeResponse = ExchangeResponse
+Global___ExchangeResponse: _TypeAlias = ExchangeResponse  # noqa: Y015
 
-@typing.final
-class ForwardTransactionsRequest(google.protobuf.message.Message):
+@_typing.final
+class ForwardTransactionsRequest(_message.Message):
     """Hands over transactions."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    TRANSACTIONS_FIELD_NUMBER: builtins.int
-    @property
-    def hello(self) -> global___PeerHello:
+    HELLO_FIELD_NUMBER: _builtins.int
+    TRANSACTIONS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def hello(self) -> Global___PeerHello:
         """The node that forwards."""
 
-    @property
-    def transactions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def transactions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Serialized SignedTransactions, already checked by the forwarder."""
 
     def __init__(
         self,
         *,
-        hello: global___PeerHello | None = ...,
-        transactions: collections.abc.Iterable[builtins.bytes] | None = ...,
+        hello: Global___PeerHello | None = ...,
+        transactions: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["hello", b"hello", "transactions", b"transactions"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello", "transactions", b"transactions"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ForwardTransactionsRequest = ForwardTransactionsRequest
+Global___ForwardTransactionsRequest: _TypeAlias = ForwardTransactionsRequest  # noqa: Y015
 
-@typing.final
-class ForwardTransactionsResponse(google.protobuf.message.Message):
+@_typing.final
+class ForwardTransactionsResponse(_message.Message):
     """Lists the transactions that were refused."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    REFUSALS_FIELD_NUMBER: builtins.int
-    @property
-    def refusals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ForwardRefusal]:
+    REFUSALS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def refusals(self) -> _containers.RepeatedCompositeFieldContainer[Global___ForwardRefusal]:
         """One for each transaction that was refused, by its position in the request."""
 
     def __init__(
         self,
         *,
-        refusals: collections.abc.Iterable[global___ForwardRefusal] | None = ...,
+        refusals: _abc.Iterable[Global___ForwardRefusal] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["refusals", b"refusals"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["refusals", b"refusals"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ForwardTransactionsResponse = ForwardTransactionsResponse
+Global___ForwardTransactionsResponse: _TypeAlias = ForwardTransactionsResponse  # noqa: Y015
 
-@typing.final
-class ForwardRefusal(google.protobuf.message.Message):
+@_typing.final
+class ForwardRefusal(_message.Message):
     """Why the leader refused one transaction."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    POSITION_FIELD_NUMBER: builtins.int
-    ERROR_FIELD_NUMBER: builtins.int
-    position: builtins.int
+    POSITION_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    position: _builtins.int
     """Its position in the request, from 0."""
-    @property
-    def error(self) -> twinledger.v1.ledger_service_pb2.Error:
+    @_builtins.property
+    def error(self) -> _ledger_service_pb2.Error:
         """The reason."""
 
     def __init__(
         self,
         *,
-        position: builtins.int = ...,
-        error: twinledger.v1.ledger_service_pb2.Error | None = ...,
+        position: _builtins.int = ...,
+        error: _ledger_service_pb2.Error | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["error", b"error"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["error", b"error", "position", b"position"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["error", b"error"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "position", b"position"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ForwardRefusal = ForwardRefusal
+Global___ForwardRefusal: _TypeAlias = ForwardRefusal  # noqa: Y015
 
-@typing.final
-class FetchSnapshotRequest(google.protobuf.message.Message):
+@_typing.final
+class FetchSnapshotRequest(_message.Message):
     """Asks for a snapshot."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    SNAPSHOT_ID_FIELD_NUMBER: builtins.int
-    FIRST_CHUNK_FIELD_NUMBER: builtins.int
-    snapshot_id: builtins.bytes
+    HELLO_FIELD_NUMBER: _builtins.int
+    SNAPSHOT_ID_FIELD_NUMBER: _builtins.int
+    FIRST_CHUNK_FIELD_NUMBER: _builtins.int
+    snapshot_id: _builtins.bytes
     """The snapshot's id, 32 bytes, as it was offered."""
-    first_chunk: builtins.int
+    first_chunk: _builtins.int
     """The first chunk that is wanted, from 0."""
-    @property
-    def hello(self) -> global___PeerHello:
+    @_builtins.property
+    def hello(self) -> Global___PeerHello:
         """The node that asks."""
 
     def __init__(
         self,
         *,
-        hello: global___PeerHello | None = ...,
-        snapshot_id: builtins.bytes = ...,
-        first_chunk: builtins.int = ...,
+        hello: Global___PeerHello | None = ...,
+        snapshot_id: _builtins.bytes = ...,
+        first_chunk: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["first_chunk", b"first_chunk", "hello", b"hello", "snapshot_id", b"snapshot_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["first_chunk", b"first_chunk", "hello", b"hello", "snapshot_id", b"snapshot_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FetchSnapshotRequest = FetchSnapshotRequest
+Global___FetchSnapshotRequest: _TypeAlias = FetchSnapshotRequest  # noqa: Y015
 
-@typing.final
-class FetchSnapshotResponse(google.protobuf.message.Message):
+@_typing.final
+class FetchSnapshotResponse(_message.Message):
     """A part of a snapshot."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MANIFEST_FIELD_NUMBER: builtins.int
-    MANIFEST_PART_FIELD_NUMBER: builtins.int
-    CHUNK_FIELD_NUMBER: builtins.int
-    manifest: builtins.bytes
+    MANIFEST_FIELD_NUMBER: _builtins.int
+    MANIFEST_PART_FIELD_NUMBER: _builtins.int
+    CHUNK_FIELD_NUMBER: _builtins.int
+    manifest: _builtins.bytes
     """The manifest; docs/formats, "Snapshot". Its hash is the snapshot's id."""
-    manifest_part: builtins.bytes
+    manifest_part: _builtins.bytes
     """A leading part of a manifest of over 48 MiB, whose last part is `manifest`."""
-    chunk: builtins.bytes
+    chunk: _builtins.bytes
     """A chunk, in order from the first one asked for."""
     def __init__(
         self,
         *,
-        manifest: builtins.bytes = ...,
-        manifest_part: builtins.bytes = ...,
-        chunk: builtins.bytes = ...,
+        manifest: _builtins.bytes = ...,
+        manifest_part: _builtins.bytes = ...,
+        chunk: _builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["chunk", b"chunk", "manifest", b"manifest", "manifest_part", b"manifest_part", "part", b"part"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["chunk", b"chunk", "manifest", b"manifest", "manifest_part", b"manifest_part", "part", b"part"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["manifest", "manifest_part", "chunk"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "manifest", b"manifest", "manifest_part", b"manifest_part", "part", b"part"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "manifest", b"manifest", "manifest_part", b"manifest_part", "part", b"part"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_part: _TypeAlias = _typing.Literal["manifest", "manifest_part", "chunk"]  # noqa: Y015
+    _WhichOneofArgType_part: _TypeAlias = _typing.Literal["part", b"part"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_part) -> _WhichOneofReturnType_part | None: ...
 
-global___FetchSnapshotResponse = FetchSnapshotResponse
+Global___FetchSnapshotResponse: _TypeAlias = FetchSnapshotResponse  # noqa: Y015
 
-@typing.final
-class GetCertificatesRequest(google.protobuf.message.Message):
+@_typing.final
+class GetCertificatesRequest(_message.Message):
     """Asks for certificates."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    AFTER_SIZE_FIELD_NUMBER: builtins.int
-    after_size: builtins.int
+    HELLO_FIELD_NUMBER: _builtins.int
+    AFTER_SIZE_FIELD_NUMBER: _builtins.int
+    after_size: _builtins.int
     """Only changes of the witnesses above this size."""
-    @property
-    def hello(self) -> global___PeerHello:
+    @_builtins.property
+    def hello(self) -> Global___PeerHello:
         """The node that asks."""
 
     def __init__(
         self,
         *,
-        hello: global___PeerHello | None = ...,
-        after_size: builtins.int = ...,
+        hello: Global___PeerHello | None = ...,
+        after_size: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["after_size", b"after_size", "hello", b"hello"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_size", b"after_size", "hello", b"hello"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetCertificatesRequest = GetCertificatesRequest
+Global___GetCertificatesRequest: _TypeAlias = GetCertificatesRequest  # noqa: Y015
 
-@typing.final
-class GetCertificatesResponse(google.protobuf.message.Message):
+@_typing.final
+class GetCertificatesResponse(_message.Message):
     """Certificates, as signed notes."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHANGES_FIELD_NUMBER: builtins.int
-    NEWEST_FIELD_NUMBER: builtins.int
-    RECOVERY_FIELD_NUMBER: builtins.int
-    newest: builtins.bytes
+    CHANGES_FIELD_NUMBER: _builtins.int
+    NEWEST_FIELD_NUMBER: _builtins.int
+    RECOVERY_FIELD_NUMBER: _builtins.int
+    newest: _builtins.bytes
     """The newest; only with an answer without changes, and empty while there is none."""
-    recovery: builtins.bytes
+    recovery: _builtins.bytes
     """The recovery file that opened the newest epoch; only with an answer without changes, and empty
     in the first epoch.
     """
-    @property
-    def changes(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Those of witness changes, sizes ascending, at most 16."""
 
     def __init__(
         self,
         *,
-        changes: collections.abc.Iterable[builtins.bytes] | None = ...,
-        newest: builtins.bytes = ...,
-        recovery: builtins.bytes = ...,
+        changes: _abc.Iterable[_builtins.bytes] | None = ...,
+        newest: _builtins.bytes = ...,
+        recovery: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["changes", b"changes", "newest", b"newest", "recovery", b"recovery"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "newest", b"newest", "recovery", b"recovery"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetCertificatesResponse = GetCertificatesResponse
+Global___GetCertificatesResponse: _TypeAlias = GetCertificatesResponse  # noqa: Y015
 
-@typing.final
-class GetConsistencyRequest(google.protobuf.message.Message):
+@_typing.final
+class GetConsistencyRequest(_message.Message):
     """Asks for the consistency proof between two heads."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    FIRST_SIZE_FIELD_NUMBER: builtins.int
-    SECOND_SIZE_FIELD_NUMBER: builtins.int
-    first_size: builtins.int
+    HELLO_FIELD_NUMBER: _builtins.int
+    FIRST_SIZE_FIELD_NUMBER: _builtins.int
+    SECOND_SIZE_FIELD_NUMBER: _builtins.int
+    first_size: _builtins.int
     """The size of the smaller head, at least 1."""
-    second_size: builtins.int
+    second_size: _builtins.int
     """The size of the larger head."""
-    @property
-    def hello(self) -> global___PeerHello:
+    @_builtins.property
+    def hello(self) -> Global___PeerHello:
         """The node that asks."""
 
     def __init__(
         self,
         *,
-        hello: global___PeerHello | None = ...,
-        first_size: builtins.int = ...,
-        second_size: builtins.int = ...,
+        hello: Global___PeerHello | None = ...,
+        first_size: _builtins.int = ...,
+        second_size: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["first_size", b"first_size", "hello", b"hello", "second_size", b"second_size"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["first_size", b"first_size", "hello", b"hello", "second_size", b"second_size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetConsistencyRequest = GetConsistencyRequest
+Global___GetConsistencyRequest: _TypeAlias = GetConsistencyRequest  # noqa: Y015
 
-@typing.final
-class GetConsistencyResponse(google.protobuf.message.Message):
+@_typing.final
+class GetConsistencyResponse(_message.Message):
     """The consistency proof (RFC 9162) between two sizes of the history tree."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    FIRST_ROOT_FIELD_NUMBER: builtins.int
-    SECOND_ROOT_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    first_root: builtins.bytes
+    FIRST_ROOT_FIELD_NUMBER: _builtins.int
+    SECOND_ROOT_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    first_root: _builtins.bytes
     """The root at the smaller size, 32 bytes."""
-    second_root: builtins.bytes
+    second_root: _builtins.bytes
     """The root at the larger size, 32 bytes."""
-    path: builtins.bytes
+    path: _builtins.bytes
     """The proof: its hashes of 32 bytes, one after the other."""
     def __init__(
         self,
         *,
-        first_root: builtins.bytes = ...,
-        second_root: builtins.bytes = ...,
-        path: builtins.bytes = ...,
+        first_root: _builtins.bytes = ...,
+        second_root: _builtins.bytes = ...,
+        path: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["first_root", b"first_root", "path", b"path", "second_root", b"second_root"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["first_root", b"first_root", "path", b"path", "second_root", b"second_root"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetConsistencyResponse = GetConsistencyResponse
+Global___GetConsistencyResponse: _TypeAlias = GetConsistencyResponse  # noqa: Y015
 
-@typing.final
-class GetExecutedRequest(google.protobuf.message.Message):
+@_typing.final
+class GetExecutedRequest(_message.Message):
     """Asks for a block."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    SIZE_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HELLO_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    SIZE_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The block's height."""
-    size: builtins.int
+    size: _builtins.int
     """The size of the head that it is to be proven under."""
-    @property
-    def hello(self) -> global___PeerHello:
+    @_builtins.property
+    def hello(self) -> Global___PeerHello:
         """The node that asks."""
 
     def __init__(
         self,
         *,
-        hello: global___PeerHello | None = ...,
-        height: builtins.int = ...,
-        size: builtins.int = ...,
+        hello: Global___PeerHello | None = ...,
+        height: _builtins.int = ...,
+        size: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "hello", b"hello", "size", b"size"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "hello", b"hello", "size", b"size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetExecutedRequest = GetExecutedRequest
+Global___GetExecutedRequest: _TypeAlias = GetExecutedRequest  # noqa: Y015
 
-@typing.final
-class GetExecutedResponse(google.protobuf.message.Message):
+@_typing.final
+class GetExecutedResponse(_message.Message):
     """A block and its inclusion proof in the history tree."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    BLOCK_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    path: builtins.bytes
+    BLOCK_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    path: _builtins.bytes
     """The inclusion proof: its hashes of 32 bytes, one after the other."""
-    @property
-    def block(self) -> twinledger.v1.block_pb2.Block:
+    @_builtins.property
+    def block(self) -> _block_pb2.Block:
         """The block."""
 
     def __init__(
         self,
         *,
-        block: twinledger.v1.block_pb2.Block | None = ...,
-        path: builtins.bytes = ...,
+        block: _block_pb2.Block | None = ...,
+        path: _builtins.bytes = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["block", b"block"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["block", b"block", "path", b"path"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["block", b"block"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block", b"block", "path", b"path"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetExecutedResponse = GetExecutedResponse
+Global___GetExecutedResponse: _TypeAlias = GetExecutedResponse  # noqa: Y015
 
-@typing.final
-class GetStateRequest(google.protobuf.message.Message):
+@_typing.final
+class GetStateRequest(_message.Message):
     """Asks for values of the agreed state."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HELLO_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    KEYS_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HELLO_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    KEYS_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """After the block of this height."""
-    @property
-    def hello(self) -> global___PeerHello:
+    @_builtins.property
+    def hello(self) -> Global___PeerHello:
         """The node that asks."""
 
-    @property
-    def keys(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def keys(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The keys, at most 256."""
 
     def __init__(
         self,
         *,
-        hello: global___PeerHello | None = ...,
-        height: builtins.int = ...,
-        keys: collections.abc.Iterable[builtins.bytes] | None = ...,
+        hello: Global___PeerHello | None = ...,
+        height: _builtins.int = ...,
+        keys: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["hello", b"hello"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "hello", b"hello", "keys", b"keys"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hello", b"hello"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "hello", b"hello", "keys", b"keys"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetStateRequest = GetStateRequest
+Global___GetStateRequest: _TypeAlias = GetStateRequest  # noqa: Y015
 
-@typing.final
-class GetStateResponse(google.protobuf.message.Message):
+@_typing.final
+class GetStateResponse(_message.Message):
     """Values of the agreed state."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    VALUES_FIELD_NUMBER: builtins.int
-    @property
-    def values(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___StateValue]:
+    VALUES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def values(self) -> _containers.RepeatedCompositeFieldContainer[Global___StateValue]:
         """One for each key, in their order."""
 
     def __init__(
         self,
         *,
-        values: collections.abc.Iterable[global___StateValue] | None = ...,
+        values: _abc.Iterable[Global___StateValue] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["values", b"values"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["values", b"values"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetStateResponse = GetStateResponse
+Global___GetStateResponse: _TypeAlias = GetStateResponse  # noqa: Y015
 
-@typing.final
-class StateValue(google.protobuf.message.Message):
+@_typing.final
+class StateValue(_message.Message):
     """The value of one key of the agreed state."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    VALUE_FIELD_NUMBER: builtins.int
-    PROOF_FIELD_NUMBER: builtins.int
-    LEAVES_FIELD_NUMBER: builtins.int
-    value: builtins.bytes
+    VALUE_FIELD_NUMBER: _builtins.int
+    PROOF_FIELD_NUMBER: _builtins.int
+    LEAVES_FIELD_NUMBER: _builtins.int
+    value: _builtins.bytes
     """The value; absent when the key had none."""
-    proof: builtins.bytes
+    proof: _builtins.bytes
     """The proof of presence or absence (docs/formats)."""
-    @property
-    def leaves(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___StateLeaf]:
+    @_builtins.property
+    def leaves(self) -> _containers.RepeatedCompositeFieldContainer[Global___StateLeaf]:
         """When the key is a twin's: every leaf of its own tree."""
 
     def __init__(
         self,
         *,
-        value: builtins.bytes | None = ...,
-        proof: builtins.bytes = ...,
-        leaves: collections.abc.Iterable[global___StateLeaf] | None = ...,
+        value: _builtins.bytes | None = ...,
+        proof: _builtins.bytes = ...,
+        leaves: _abc.Iterable[Global___StateLeaf] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_value", b"_value", "value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_value", b"_value", "leaves", b"leaves", "proof", b"proof", "value", b"value"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_value", b"_value"]) -> typing.Literal["value"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_value", b"_value", "value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_value", b"_value", "leaves", b"leaves", "proof", b"proof", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__value: _TypeAlias = _typing.Literal["value"]  # noqa: Y015
+    _WhichOneofArgType__value: _TypeAlias = _typing.Literal["_value", b"_value"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__value) -> _WhichOneofReturnType__value | None: ...
 
-global___StateValue = StateValue
+Global___StateValue: _TypeAlias = StateValue  # noqa: Y015
 
-@typing.final
-class StateLeaf(google.protobuf.message.Message):
+@_typing.final
+class StateLeaf(_message.Message):
     """A leaf of a twin's own tree."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    KEY_FIELD_NUMBER: builtins.int
-    SALT_FIELD_NUMBER: builtins.int
-    RECORD_FIELD_NUMBER: builtins.int
-    key: builtins.bytes
+    KEY_FIELD_NUMBER: _builtins.int
+    SALT_FIELD_NUMBER: _builtins.int
+    RECORD_FIELD_NUMBER: _builtins.int
+    key: _builtins.bytes
     """reported/PATH, desired/PATH or relationship/NAME/TARGET."""
-    salt: builtins.bytes
+    salt: _builtins.bytes
     """16 bytes."""
-    record: builtins.bytes
+    record: _builtins.bytes
     """The canonical record that the leaf hashes."""
     def __init__(
         self,
         *,
-        key: builtins.bytes = ...,
-        salt: builtins.bytes = ...,
-        record: builtins.bytes = ...,
+        key: _builtins.bytes = ...,
+        salt: _builtins.bytes = ...,
+        record: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["key", b"key", "record", b"record", "salt", b"salt"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "record", b"record", "salt", b"salt"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StateLeaf = StateLeaf
+Global___StateLeaf: _TypeAlias = StateLeaf  # noqa: Y015
 
-@typing.final
-class ConsensusMessage(google.protobuf.message.Message):
+@_typing.final
+class ConsensusMessage(_message.Message):
     """One consensus message; see docs/consensus.md for what each means."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SENDER_FIELD_NUMBER: builtins.int
-    RECIPIENT_FIELD_NUMBER: builtins.int
-    TERM_FIELD_NUMBER: builtins.int
-    PRE_VOTE_REQUEST_FIELD_NUMBER: builtins.int
-    PRE_VOTE_RESPONSE_FIELD_NUMBER: builtins.int
-    VOTE_REQUEST_FIELD_NUMBER: builtins.int
-    VOTE_RESPONSE_FIELD_NUMBER: builtins.int
-    APPEND_FIELD_NUMBER: builtins.int
-    APPEND_ACCEPTED_FIELD_NUMBER: builtins.int
-    APPEND_REJECTED_FIELD_NUMBER: builtins.int
-    HEARTBEAT_FIELD_NUMBER: builtins.int
-    HEARTBEAT_RESPONSE_FIELD_NUMBER: builtins.int
-    STALE_TERM_FIELD_NUMBER: builtins.int
-    TIMEOUT_NOW_FIELD_NUMBER: builtins.int
-    SNAPSHOT_OFFER_FIELD_NUMBER: builtins.int
-    SNAPSHOT_STATUS_FIELD_NUMBER: builtins.int
-    READ_REQUEST_FIELD_NUMBER: builtins.int
-    READ_RESPONSE_FIELD_NUMBER: builtins.int
-    sender: builtins.str
+    SENDER_FIELD_NUMBER: _builtins.int
+    RECIPIENT_FIELD_NUMBER: _builtins.int
+    TERM_FIELD_NUMBER: _builtins.int
+    PRE_VOTE_REQUEST_FIELD_NUMBER: _builtins.int
+    PRE_VOTE_RESPONSE_FIELD_NUMBER: _builtins.int
+    VOTE_REQUEST_FIELD_NUMBER: _builtins.int
+    VOTE_RESPONSE_FIELD_NUMBER: _builtins.int
+    APPEND_FIELD_NUMBER: _builtins.int
+    APPEND_ACCEPTED_FIELD_NUMBER: _builtins.int
+    APPEND_REJECTED_FIELD_NUMBER: _builtins.int
+    HEARTBEAT_FIELD_NUMBER: _builtins.int
+    HEARTBEAT_RESPONSE_FIELD_NUMBER: _builtins.int
+    STALE_TERM_FIELD_NUMBER: _builtins.int
+    TIMEOUT_NOW_FIELD_NUMBER: _builtins.int
+    SNAPSHOT_OFFER_FIELD_NUMBER: _builtins.int
+    SNAPSHOT_STATUS_FIELD_NUMBER: _builtins.int
+    READ_REQUEST_FIELD_NUMBER: _builtins.int
+    READ_RESPONSE_FIELD_NUMBER: _builtins.int
+    sender: _builtins.str
     """The node that sends."""
-    recipient: builtins.str
+    recipient: _builtins.str
     """The node that receives."""
-    term: builtins.int
+    term: _builtins.int
     """The sender's term, or the term asked about in a pre-vote."""
-    @property
-    def pre_vote_request(self) -> global___VoteQuestion:
+    @_builtins.property
+    def pre_vote_request(self) -> Global___VoteQuestion:
         """Would you vote for me?"""
 
-    @property
-    def pre_vote_response(self) -> global___VoteAnswer:
+    @_builtins.property
+    def pre_vote_response(self) -> Global___VoteAnswer:
         """The answer to a pre-vote."""
 
-    @property
-    def vote_request(self) -> global___VoteQuestion:
+    @_builtins.property
+    def vote_request(self) -> Global___VoteQuestion:
         """Vote for me."""
 
-    @property
-    def vote_response(self) -> global___VoteAnswer:
+    @_builtins.property
+    def vote_response(self) -> Global___VoteAnswer:
         """The answer to a vote request."""
 
-    @property
-    def append(self) -> global___AppendEntries:
+    @_builtins.property
+    def append(self) -> Global___AppendEntries:
         """Entries to append."""
 
-    @property
-    def append_accepted(self) -> global___AppendAcceptance:
+    @_builtins.property
+    def append_accepted(self) -> Global___AppendAcceptance:
         """The log matches up to this index, durably."""
 
-    @property
-    def append_rejected(self) -> global___AppendRefusal:
+    @_builtins.property
+    def append_rejected(self) -> Global___AppendRefusal:
         """The log does not match."""
 
-    @property
-    def heartbeat(self) -> global___HeartbeatRound:
+    @_builtins.property
+    def heartbeat(self) -> Global___HeartbeatRound:
         """The sender leads."""
 
-    @property
-    def heartbeat_response(self) -> global___HeartbeatAnswer:
+    @_builtins.property
+    def heartbeat_response(self) -> Global___HeartbeatAnswer:
         """The round of the heartbeat answered."""
 
-    @property
-    def stale_term(self) -> global___StaleTermNotice:
+    @_builtins.property
+    def stale_term(self) -> Global___StaleTermNotice:
         """The recipient's message was of a past term."""
 
-    @property
-    def timeout_now(self) -> global___TimeoutNowOrder:
+    @_builtins.property
+    def timeout_now(self) -> Global___TimeoutNowOrder:
         """Campaign at once."""
 
-    @property
-    def snapshot_offer(self) -> global___SnapshotDescription:
+    @_builtins.property
+    def snapshot_offer(self) -> Global___SnapshotDescription:
         """Take this snapshot instead of entries."""
 
-    @property
-    def snapshot_status(self) -> global___SnapshotFailure:
+    @_builtins.property
+    def snapshot_status(self) -> Global___SnapshotFailure:
         """The offered snapshot was given up."""
 
-    @property
-    def read_request(self) -> global___ReadQuestion:
+    @_builtins.property
+    def read_request(self) -> Global___ReadQuestion:
         """From which index may I read?"""
 
-    @property
-    def read_response(self) -> global___ReadAnswer:
+    @_builtins.property
+    def read_response(self) -> Global___ReadAnswer:
         """The answer to a read request."""
 
     def __init__(
         self,
         *,
-        sender: builtins.str = ...,
-        recipient: builtins.str = ...,
-        term: builtins.int = ...,
-        pre_vote_request: global___VoteQuestion | None = ...,
-        pre_vote_response: global___VoteAnswer | None = ...,
-        vote_request: global___VoteQuestion | None = ...,
-        vote_response: global___VoteAnswer | None = ...,
-        append: global___AppendEntries | None = ...,
-        append_accepted: global___AppendAcceptance | None = ...,
-        append_rejected: global___AppendRefusal | None = ...,
-        heartbeat: global___HeartbeatRound | None = ...,
-        heartbeat_response: global___HeartbeatAnswer | None = ...,
-        stale_term: global___StaleTermNotice | None = ...,
-        timeout_now: global___TimeoutNowOrder | None = ...,
-        snapshot_offer: global___SnapshotDescription | None = ...,
-        snapshot_status: global___SnapshotFailure | None = ...,
-        read_request: global___ReadQuestion | None = ...,
-        read_response: global___ReadAnswer | None = ...,
+        sender: _builtins.str = ...,
+        recipient: _builtins.str = ...,
+        term: _builtins.int = ...,
+        pre_vote_request: Global___VoteQuestion | None = ...,
+        pre_vote_response: Global___VoteAnswer | None = ...,
+        vote_request: Global___VoteQuestion | None = ...,
+        vote_response: Global___VoteAnswer | None = ...,
+        append: Global___AppendEntries | None = ...,
+        append_accepted: Global___AppendAcceptance | None = ...,
+        append_rejected: Global___AppendRefusal | None = ...,
+        heartbeat: Global___HeartbeatRound | None = ...,
+        heartbeat_response: Global___HeartbeatAnswer | None = ...,
+        stale_term: Global___StaleTermNotice | None = ...,
+        timeout_now: Global___TimeoutNowOrder | None = ...,
+        snapshot_offer: Global___SnapshotDescription | None = ...,
+        snapshot_status: Global___SnapshotFailure | None = ...,
+        read_request: Global___ReadQuestion | None = ...,
+        read_response: Global___ReadAnswer | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["append", b"append", "append_accepted", b"append_accepted", "append_rejected", b"append_rejected", "body", b"body", "heartbeat", b"heartbeat", "heartbeat_response", b"heartbeat_response", "pre_vote_request", b"pre_vote_request", "pre_vote_response", b"pre_vote_response", "read_request", b"read_request", "read_response", b"read_response", "snapshot_offer", b"snapshot_offer", "snapshot_status", b"snapshot_status", "stale_term", b"stale_term", "timeout_now", b"timeout_now", "vote_request", b"vote_request", "vote_response", b"vote_response"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["append", b"append", "append_accepted", b"append_accepted", "append_rejected", b"append_rejected", "body", b"body", "heartbeat", b"heartbeat", "heartbeat_response", b"heartbeat_response", "pre_vote_request", b"pre_vote_request", "pre_vote_response", b"pre_vote_response", "read_request", b"read_request", "read_response", b"read_response", "recipient", b"recipient", "sender", b"sender", "snapshot_offer", b"snapshot_offer", "snapshot_status", b"snapshot_status", "stale_term", b"stale_term", "term", b"term", "timeout_now", b"timeout_now", "vote_request", b"vote_request", "vote_response", b"vote_response"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["body", b"body"]) -> typing.Literal["pre_vote_request", "pre_vote_response", "vote_request", "vote_response", "append", "append_accepted", "append_rejected", "heartbeat", "heartbeat_response", "stale_term", "timeout_now", "snapshot_offer", "snapshot_status", "read_request", "read_response"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["append", b"append", "append_accepted", b"append_accepted", "append_rejected", b"append_rejected", "body", b"body", "heartbeat", b"heartbeat", "heartbeat_response", b"heartbeat_response", "pre_vote_request", b"pre_vote_request", "pre_vote_response", b"pre_vote_response", "read_request", b"read_request", "read_response", b"read_response", "snapshot_offer", b"snapshot_offer", "snapshot_status", b"snapshot_status", "stale_term", b"stale_term", "timeout_now", b"timeout_now", "vote_request", b"vote_request", "vote_response", b"vote_response"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["append", b"append", "append_accepted", b"append_accepted", "append_rejected", b"append_rejected", "body", b"body", "heartbeat", b"heartbeat", "heartbeat_response", b"heartbeat_response", "pre_vote_request", b"pre_vote_request", "pre_vote_response", b"pre_vote_response", "read_request", b"read_request", "read_response", b"read_response", "recipient", b"recipient", "sender", b"sender", "snapshot_offer", b"snapshot_offer", "snapshot_status", b"snapshot_status", "stale_term", b"stale_term", "term", b"term", "timeout_now", b"timeout_now", "vote_request", b"vote_request", "vote_response", b"vote_response"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_body: _TypeAlias = _typing.Literal["pre_vote_request", "pre_vote_response", "vote_request", "vote_response", "append", "append_accepted", "append_rejected", "heartbeat", "heartbeat_response", "stale_term", "timeout_now", "snapshot_offer", "snapshot_status", "read_request", "read_response"]  # noqa: Y015
+    _WhichOneofArgType_body: _TypeAlias = _typing.Literal["body", b"body"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_body) -> _WhichOneofReturnType_body | None: ...
 
-global___ConsensusMessage = ConsensusMessage
+Global___ConsensusMessage: _TypeAlias = ConsensusMessage  # noqa: Y015
 
-@typing.final
-class VoteQuestion(google.protobuf.message.Message):
+@_typing.final
+class VoteQuestion(_message.Message):
     """The candidate's log."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    LAST_INDEX_FIELD_NUMBER: builtins.int
-    LAST_TERM_FIELD_NUMBER: builtins.int
-    PROOF_FIELD_NUMBER: builtins.int
-    TRANSFER_SIGNATURE_FIELD_NUMBER: builtins.int
-    last_index: builtins.int
+    LAST_INDEX_FIELD_NUMBER: _builtins.int
+    LAST_TERM_FIELD_NUMBER: _builtins.int
+    PROOF_FIELD_NUMBER: _builtins.int
+    TRANSFER_SIGNATURE_FIELD_NUMBER: _builtins.int
+    last_index: _builtins.int
     """Its last index."""
-    last_term: builtins.int
+    last_term: _builtins.int
     """The term of that entry."""
-    proof: builtins.bytes
+    proof: _builtins.bytes
     """A quorum proof. In a vote request it lets the sender campaign in this term; in a pre-vote it is
     about the sender's own term. See docs/consensus.md, "Quorum proofs".
     """
-    transfer_signature: builtins.bytes
+    transfer_signature: _builtins.bytes
     """In a pre-vote: the signature of a leader that wants the sender to lead next; else empty."""
     def __init__(
         self,
         *,
-        last_index: builtins.int = ...,
-        last_term: builtins.int = ...,
-        proof: builtins.bytes = ...,
-        transfer_signature: builtins.bytes = ...,
+        last_index: _builtins.int = ...,
+        last_term: _builtins.int = ...,
+        proof: _builtins.bytes = ...,
+        transfer_signature: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["last_index", b"last_index", "last_term", b"last_term", "proof", b"proof", "transfer_signature", b"transfer_signature"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["last_index", b"last_index", "last_term", b"last_term", "proof", b"proof", "transfer_signature", b"transfer_signature"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___VoteQuestion = VoteQuestion
+Global___VoteQuestion: _TypeAlias = VoteQuestion  # noqa: Y015
 
-@typing.final
-class VoteAnswer(google.protobuf.message.Message):
+@_typing.final
+class VoteAnswer(_message.Message):
     """Whether the vote is given."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    GRANTED_FIELD_NUMBER: builtins.int
-    SIGNATURE_FIELD_NUMBER: builtins.int
-    granted: builtins.bool
+    GRANTED_FIELD_NUMBER: _builtins.int
+    SIGNATURE_FIELD_NUMBER: _builtins.int
+    granted: _builtins.bool
     """True when it is."""
-    signature: builtins.bytes
+    signature: _builtins.bytes
     """The signature under it, when it is."""
     def __init__(
         self,
         *,
-        granted: builtins.bool = ...,
-        signature: builtins.bytes = ...,
+        granted: _builtins.bool = ...,
+        signature: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["granted", b"granted", "signature", b"signature"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["granted", b"granted", "signature", b"signature"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___VoteAnswer = VoteAnswer
+Global___VoteAnswer: _TypeAlias = VoteAnswer  # noqa: Y015
 
-@typing.final
-class AppendEntries(google.protobuf.message.Message):
+@_typing.final
+class AppendEntries(_message.Message):
     """Entries that follow the previous one."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PREVIOUS_INDEX_FIELD_NUMBER: builtins.int
-    PREVIOUS_TERM_FIELD_NUMBER: builtins.int
-    PREVIOUS_HASH_FIELD_NUMBER: builtins.int
-    ENTRIES_FIELD_NUMBER: builtins.int
-    COMMIT_FIELD_NUMBER: builtins.int
-    previous_index: builtins.int
+    PREVIOUS_INDEX_FIELD_NUMBER: _builtins.int
+    PREVIOUS_TERM_FIELD_NUMBER: _builtins.int
+    PREVIOUS_HASH_FIELD_NUMBER: _builtins.int
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    COMMIT_FIELD_NUMBER: _builtins.int
+    previous_index: _builtins.int
     """The index the entries follow."""
-    previous_term: builtins.int
+    previous_term: _builtins.int
     """Its term."""
-    previous_hash: builtins.bytes
+    previous_hash: _builtins.bytes
     """Its rolling hash, 32 bytes."""
-    commit: builtins.int
+    commit: _builtins.int
     """The sender's commit index."""
-    @property
-    def entries(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___LogEntry]:
+    @_builtins.property
+    def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___LogEntry]:
         """The entries, indexes ascending by one from previous_index + 1."""
 
     def __init__(
         self,
         *,
-        previous_index: builtins.int = ...,
-        previous_term: builtins.int = ...,
-        previous_hash: builtins.bytes = ...,
-        entries: collections.abc.Iterable[global___LogEntry] | None = ...,
-        commit: builtins.int = ...,
+        previous_index: _builtins.int = ...,
+        previous_term: _builtins.int = ...,
+        previous_hash: _builtins.bytes = ...,
+        entries: _abc.Iterable[Global___LogEntry] | None = ...,
+        commit: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["commit", b"commit", "entries", b"entries", "previous_hash", b"previous_hash", "previous_index", b"previous_index", "previous_term", b"previous_term"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "entries", b"entries", "previous_hash", b"previous_hash", "previous_index", b"previous_index", "previous_term", b"previous_term"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AppendEntries = AppendEntries
+Global___AppendEntries: _TypeAlias = AppendEntries  # noqa: Y015
 
-@typing.final
-class LogEntry(google.protobuf.message.Message):
+@_typing.final
+class LogEntry(_message.Message):
     """One log entry. The receiver computes its index and rolling hash from its position."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TERM_FIELD_NUMBER: builtins.int
-    KIND_FIELD_NUMBER: builtins.int
-    PAYLOAD_FIELD_NUMBER: builtins.int
-    term: builtins.int
+    TERM_FIELD_NUMBER: _builtins.int
+    KIND_FIELD_NUMBER: _builtins.int
+    PAYLOAD_FIELD_NUMBER: _builtins.int
+    term: _builtins.int
     """Its term."""
-    kind: twinledger.v1.block_pb2.EntryKind.ValueType
+    kind: _block_pb2.EntryKind.ValueType
     """The kind of payload."""
-    payload: builtins.bytes
+    payload: _builtins.bytes
     """The payload."""
     def __init__(
         self,
         *,
-        term: builtins.int = ...,
-        kind: twinledger.v1.block_pb2.EntryKind.ValueType = ...,
-        payload: builtins.bytes = ...,
+        term: _builtins.int = ...,
+        kind: _block_pb2.EntryKind.ValueType = ...,
+        payload: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["kind", b"kind", "payload", b"payload", "term", b"term"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["kind", b"kind", "payload", b"payload", "term", b"term"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___LogEntry = LogEntry
+Global___LogEntry: _TypeAlias = LogEntry  # noqa: Y015
 
-@typing.final
-class AppendAcceptance(google.protobuf.message.Message):
+@_typing.final
+class AppendAcceptance(_message.Message):
     """How far the log matches."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    INDEX_FIELD_NUMBER: builtins.int
-    index: builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    index: _builtins.int
     """The last index that the accepted message carried."""
     def __init__(
         self,
         *,
-        index: builtins.int = ...,
+        index: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["index", b"index"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AppendAcceptance = AppendAcceptance
+Global___AppendAcceptance: _TypeAlias = AppendAcceptance  # noqa: Y015
 
-@typing.final
-class AppendRefusal(google.protobuf.message.Message):
+@_typing.final
+class AppendRefusal(_message.Message):
     """Where the log does not match."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PREVIOUS_INDEX_FIELD_NUMBER: builtins.int
-    HINT_INDEX_FIELD_NUMBER: builtins.int
-    HINT_TERM_FIELD_NUMBER: builtins.int
-    previous_index: builtins.int
+    PREVIOUS_INDEX_FIELD_NUMBER: _builtins.int
+    HINT_INDEX_FIELD_NUMBER: _builtins.int
+    HINT_TERM_FIELD_NUMBER: _builtins.int
+    previous_index: _builtins.int
     """The previous index of the message refused."""
-    hint_index: builtins.int
+    hint_index: _builtins.int
     """The highest index that may still match."""
-    hint_term: builtins.int
+    hint_term: _builtins.int
     """The term at that index."""
     def __init__(
         self,
         *,
-        previous_index: builtins.int = ...,
-        hint_index: builtins.int = ...,
-        hint_term: builtins.int = ...,
+        previous_index: _builtins.int = ...,
+        hint_index: _builtins.int = ...,
+        hint_term: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["hint_index", b"hint_index", "hint_term", b"hint_term", "previous_index", b"previous_index"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hint_index", b"hint_index", "hint_term", b"hint_term", "previous_index", b"previous_index"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AppendRefusal = AppendRefusal
+Global___AppendRefusal: _TypeAlias = AppendRefusal  # noqa: Y015
 
-@typing.final
-class HeartbeatRound(google.protobuf.message.Message):
+@_typing.final
+class HeartbeatRound(_message.Message):
     """A numbered heartbeat."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COMMIT_FIELD_NUMBER: builtins.int
-    ROUND_FIELD_NUMBER: builtins.int
-    PROOF_FIELD_NUMBER: builtins.int
-    commit: builtins.int
+    COMMIT_FIELD_NUMBER: _builtins.int
+    ROUND_FIELD_NUMBER: _builtins.int
+    PROOF_FIELD_NUMBER: _builtins.int
+    commit: _builtins.int
     """The index that the recipient may treat as committed."""
-    round: builtins.int
+    round: _builtins.int
     """The round's number."""
-    proof: builtins.bytes
+    proof: _builtins.bytes
     """The votes that elected the sender; empty when the recipient has answered it recently."""
     def __init__(
         self,
         *,
-        commit: builtins.int = ...,
-        round: builtins.int = ...,
-        proof: builtins.bytes = ...,
+        commit: _builtins.int = ...,
+        round: _builtins.int = ...,
+        proof: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["commit", b"commit", "proof", b"proof", "round", b"round"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "proof", b"proof", "round", b"round"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HeartbeatRound = HeartbeatRound
+Global___HeartbeatRound: _TypeAlias = HeartbeatRound  # noqa: Y015
 
-@typing.final
-class HeartbeatAnswer(google.protobuf.message.Message):
+@_typing.final
+class HeartbeatAnswer(_message.Message):
     """Acknowledges a heartbeat."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    ROUND_FIELD_NUMBER: builtins.int
-    round: builtins.int
+    ROUND_FIELD_NUMBER: _builtins.int
+    round: _builtins.int
     """The round's number."""
     def __init__(
         self,
         *,
-        round: builtins.int = ...,
+        round: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["round", b"round"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["round", b"round"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___HeartbeatAnswer = HeartbeatAnswer
+Global___HeartbeatAnswer: _TypeAlias = HeartbeatAnswer  # noqa: Y015
 
-@typing.final
-class StaleTermNotice(google.protobuf.message.Message):
+@_typing.final
+class StaleTermNotice(_message.Message):
     """The sender's term."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PROOF_FIELD_NUMBER: builtins.int
-    proof: builtins.bytes
+    PROOF_FIELD_NUMBER: _builtins.int
+    proof: _builtins.bytes
     """The quorum proof for that term."""
     def __init__(
         self,
         *,
-        proof: builtins.bytes = ...,
+        proof: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["proof", b"proof"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["proof", b"proof"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StaleTermNotice = StaleTermNotice
+Global___StaleTermNotice: _TypeAlias = StaleTermNotice  # noqa: Y015
 
-@typing.final
-class TimeoutNowOrder(google.protobuf.message.Message):
+@_typing.final
+class TimeoutNowOrder(_message.Message):
     """The order to campaign."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TRANSFER_SIGNATURE_FIELD_NUMBER: builtins.int
-    transfer_signature: builtins.bytes
+    TRANSFER_SIGNATURE_FIELD_NUMBER: _builtins.int
+    transfer_signature: _builtins.bytes
     """The leader's signature, which proves the order to other nodes."""
     def __init__(
         self,
         *,
-        transfer_signature: builtins.bytes = ...,
+        transfer_signature: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["transfer_signature", b"transfer_signature"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["transfer_signature", b"transfer_signature"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TimeoutNowOrder = TimeoutNowOrder
+Global___TimeoutNowOrder: _TypeAlias = TimeoutNowOrder  # noqa: Y015
 
-@typing.final
-class SnapshotDescription(google.protobuf.message.Message):
+@_typing.final
+class SnapshotDescription(_message.Message):
     """A snapshot that replaces the log up to an index."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    INDEX_FIELD_NUMBER: builtins.int
-    TERM_FIELD_NUMBER: builtins.int
-    HASH_FIELD_NUMBER: builtins.int
-    CONFIGURATION_FIELD_NUMBER: builtins.int
-    DATA_FIELD_NUMBER: builtins.int
-    index: builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    TERM_FIELD_NUMBER: _builtins.int
+    HASH_FIELD_NUMBER: _builtins.int
+    CONFIGURATION_FIELD_NUMBER: _builtins.int
+    DATA_FIELD_NUMBER: _builtins.int
+    index: _builtins.int
     """The last index it covers."""
-    term: builtins.int
+    term: _builtins.int
     """The term of that entry."""
-    hash: builtins.bytes
+    hash: _builtins.bytes
     """Its rolling hash, 32 bytes."""
-    configuration: builtins.bytes
+    configuration: _builtins.bytes
     """The configuration in force after it, in its canonical bytes."""
-    data: builtins.bytes
+    data: _builtins.bytes
     """The data that the driver needs to fetch and verify the state."""
     def __init__(
         self,
         *,
-        index: builtins.int = ...,
-        term: builtins.int = ...,
-        hash: builtins.bytes = ...,
-        configuration: builtins.bytes = ...,
-        data: builtins.bytes = ...,
+        index: _builtins.int = ...,
+        term: _builtins.int = ...,
+        hash: _builtins.bytes = ...,
+        configuration: _builtins.bytes = ...,
+        data: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["configuration", b"configuration", "data", b"data", "hash", b"hash", "index", b"index", "term", b"term"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["configuration", b"configuration", "data", b"data", "hash", b"hash", "index", b"index", "term", b"term"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SnapshotDescription = SnapshotDescription
+Global___SnapshotDescription: _TypeAlias = SnapshotDescription  # noqa: Y015
 
-@typing.final
-class SnapshotFailure(google.protobuf.message.Message):
+@_typing.final
+class SnapshotFailure(_message.Message):
     """A snapshot that was given up."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    INDEX_FIELD_NUMBER: builtins.int
-    index: builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    index: _builtins.int
     """The snapshot's index."""
     def __init__(
         self,
         *,
-        index: builtins.int = ...,
+        index: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["index", b"index"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SnapshotFailure = SnapshotFailure
+Global___SnapshotFailure: _TypeAlias = SnapshotFailure  # noqa: Y015
 
-@typing.final
-class ReadQuestion(google.protobuf.message.Message):
+@_typing.final
+class ReadQuestion(_message.Message):
     """A pending read."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CONTEXT_FIELD_NUMBER: builtins.int
-    context: builtins.bytes
+    CONTEXT_FIELD_NUMBER: _builtins.int
+    context: _builtins.bytes
     """The reader's id for it."""
     def __init__(
         self,
         *,
-        context: builtins.bytes = ...,
+        context: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["context", b"context"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["context", b"context"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadQuestion = ReadQuestion
+Global___ReadQuestion: _TypeAlias = ReadQuestion  # noqa: Y015
 
-@typing.final
-class ReadAnswer(google.protobuf.message.Message):
+@_typing.final
+class ReadAnswer(_message.Message):
     """The index from which a read may be served."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CONTEXT_FIELD_NUMBER: builtins.int
-    INDEX_FIELD_NUMBER: builtins.int
-    context: builtins.bytes
+    CONTEXT_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    context: _builtins.bytes
     """The reader's id for the read."""
-    index: builtins.int
+    index: _builtins.int
     """Serve it once this index is applied."""
     def __init__(
         self,
         *,
-        context: builtins.bytes = ...,
-        index: builtins.int = ...,
+        context: _builtins.bytes = ...,
+        index: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["context", b"context", "index", b"index"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["context", b"context", "index", b"index"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadAnswer = ReadAnswer
+Global___ReadAnswer: _TypeAlias = ReadAnswer  # noqa: Y015

@@ -3,168 +3,128 @@
 isort:skip_file
 Between nodes."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.peer_service_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import peer_service_pb2 as _peer_service_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class PeerServiceStub:
     """Carries consensus between nodes. Each node dials every other node once and sends on that stream."""
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    Exchange: grpc.StreamStreamMultiCallable[
-        twinledger.v1.peer_service_pb2.ExchangeRequest,
-        twinledger.v1.peer_service_pb2.ExchangeResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> PeerServiceAsyncStub: ...
+    Exchange: _grpc.StreamStreamMultiCallable[_peer_service_pb2.ExchangeRequest, _peer_service_pb2.ExchangeResponse]
     """One stream for each ordered pair of nodes. The first message each way is a hello."""
-
-    ForwardTransactions: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.ForwardTransactionsRequest,
-        twinledger.v1.peer_service_pb2.ForwardTransactionsResponse,
-    ]
+    ForwardTransactions: _grpc.UnaryUnaryMultiCallable[_peer_service_pb2.ForwardTransactionsRequest, _peer_service_pb2.ForwardTransactionsResponse]
     """Forwards transactions from a follower's clients to the leader."""
-
-    FetchSnapshot: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.peer_service_pb2.FetchSnapshotRequest,
-        twinledger.v1.peer_service_pb2.FetchSnapshotResponse,
-    ]
+    FetchSnapshot: _grpc.UnaryStreamMultiCallable[_peer_service_pb2.FetchSnapshotRequest, _peer_service_pb2.FetchSnapshotResponse]
     """Reads a snapshot: its manifest, then its chunks. A broken stream can be resumed."""
-
-    GetCertificates: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.GetCertificatesRequest,
-        twinledger.v1.peer_service_pb2.GetCertificatesResponse,
-    ]
+    GetCertificates: _grpc.UnaryUnaryMultiCallable[_peer_service_pb2.GetCertificatesRequest, _peer_service_pb2.GetCertificatesResponse]
     """The certificates that a node has missed: those of witness changes, and the newest."""
-
-    GetConsistency: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.GetConsistencyRequest,
-        twinledger.v1.peer_service_pb2.GetConsistencyResponse,
-    ]
+    GetConsistency: _grpc.UnaryUnaryMultiCallable[_peer_service_pb2.GetConsistencyRequest, _peer_service_pb2.GetConsistencyResponse]
     """The consistency proof between two heads of the called node's history."""
-
-    GetExecuted: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.GetExecutedRequest,
-        twinledger.v1.peer_service_pb2.GetExecutedResponse,
-    ]
+    GetExecuted: _grpc.UnaryUnaryMultiCallable[_peer_service_pb2.GetExecutedRequest, _peer_service_pb2.GetExecutedResponse]
     """One block as the called node executed it, proven under a head."""
-
-    GetState: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.GetStateRequest,
-        twinledger.v1.peer_service_pb2.GetStateResponse,
-    ]
+    GetState: _grpc.UnaryUnaryMultiCallable[_peer_service_pb2.GetStateRequest, _peer_service_pb2.GetStateResponse]
     """Values of the called node's state after a block, proven under its state root."""
 
-class PeerServiceAsyncStub:
+@_typing.type_check_only
+class PeerServiceAsyncStub(PeerServiceStub):
     """Carries consensus between nodes. Each node dials every other node once and sends on that stream."""
 
-    Exchange: grpc.aio.StreamStreamMultiCallable[
-        twinledger.v1.peer_service_pb2.ExchangeRequest,
-        twinledger.v1.peer_service_pb2.ExchangeResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    Exchange: _aio.StreamStreamMultiCallable[_peer_service_pb2.ExchangeRequest, _peer_service_pb2.ExchangeResponse]  # type: ignore[assignment]
     """One stream for each ordered pair of nodes. The first message each way is a hello."""
-
-    ForwardTransactions: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.ForwardTransactionsRequest,
-        twinledger.v1.peer_service_pb2.ForwardTransactionsResponse,
-    ]
+    ForwardTransactions: _aio.UnaryUnaryMultiCallable[_peer_service_pb2.ForwardTransactionsRequest, _peer_service_pb2.ForwardTransactionsResponse]  # type: ignore[assignment]
     """Forwards transactions from a follower's clients to the leader."""
-
-    FetchSnapshot: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.peer_service_pb2.FetchSnapshotRequest,
-        twinledger.v1.peer_service_pb2.FetchSnapshotResponse,
-    ]
+    FetchSnapshot: _aio.UnaryStreamMultiCallable[_peer_service_pb2.FetchSnapshotRequest, _peer_service_pb2.FetchSnapshotResponse]  # type: ignore[assignment]
     """Reads a snapshot: its manifest, then its chunks. A broken stream can be resumed."""
-
-    GetCertificates: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.GetCertificatesRequest,
-        twinledger.v1.peer_service_pb2.GetCertificatesResponse,
-    ]
+    GetCertificates: _aio.UnaryUnaryMultiCallable[_peer_service_pb2.GetCertificatesRequest, _peer_service_pb2.GetCertificatesResponse]  # type: ignore[assignment]
     """The certificates that a node has missed: those of witness changes, and the newest."""
-
-    GetConsistency: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.GetConsistencyRequest,
-        twinledger.v1.peer_service_pb2.GetConsistencyResponse,
-    ]
+    GetConsistency: _aio.UnaryUnaryMultiCallable[_peer_service_pb2.GetConsistencyRequest, _peer_service_pb2.GetConsistencyResponse]  # type: ignore[assignment]
     """The consistency proof between two heads of the called node's history."""
-
-    GetExecuted: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.GetExecutedRequest,
-        twinledger.v1.peer_service_pb2.GetExecutedResponse,
-    ]
+    GetExecuted: _aio.UnaryUnaryMultiCallable[_peer_service_pb2.GetExecutedRequest, _peer_service_pb2.GetExecutedResponse]  # type: ignore[assignment]
     """One block as the called node executed it, proven under a head."""
-
-    GetState: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.peer_service_pb2.GetStateRequest,
-        twinledger.v1.peer_service_pb2.GetStateResponse,
-    ]
+    GetState: _aio.UnaryUnaryMultiCallable[_peer_service_pb2.GetStateRequest, _peer_service_pb2.GetStateResponse]  # type: ignore[assignment]
     """Values of the called node's state after a block, proven under its state root."""
 
-class PeerServiceServicer(metaclass=abc.ABCMeta):
+class PeerServiceServicer(metaclass=_abc_1.ABCMeta):
     """Carries consensus between nodes. Each node dials every other node once and sends on that stream."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def Exchange(
         self,
-        request_iterator: _MaybeAsyncIterator[twinledger.v1.peer_service_pb2.ExchangeRequest],
+        request_iterator: _MaybeAsyncIterator[_peer_service_pb2.ExchangeRequest],
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.peer_service_pb2.ExchangeResponse], collections.abc.AsyncIterator[twinledger.v1.peer_service_pb2.ExchangeResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_peer_service_pb2.ExchangeResponse], _abc.AsyncIterator[_peer_service_pb2.ExchangeResponse]]:
         """One stream for each ordered pair of nodes. The first message each way is a hello."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ForwardTransactions(
         self,
-        request: twinledger.v1.peer_service_pb2.ForwardTransactionsRequest,
+        request: _peer_service_pb2.ForwardTransactionsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.peer_service_pb2.ForwardTransactionsResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.ForwardTransactionsResponse]]:
+    ) -> _typing.Union[_peer_service_pb2.ForwardTransactionsResponse, _abc.Awaitable[_peer_service_pb2.ForwardTransactionsResponse]]:
         """Forwards transactions from a follower's clients to the leader."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def FetchSnapshot(
         self,
-        request: twinledger.v1.peer_service_pb2.FetchSnapshotRequest,
+        request: _peer_service_pb2.FetchSnapshotRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.peer_service_pb2.FetchSnapshotResponse], collections.abc.AsyncIterator[twinledger.v1.peer_service_pb2.FetchSnapshotResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_peer_service_pb2.FetchSnapshotResponse], _abc.AsyncIterator[_peer_service_pb2.FetchSnapshotResponse]]:
         """Reads a snapshot: its manifest, then its chunks. A broken stream can be resumed."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetCertificates(
         self,
-        request: twinledger.v1.peer_service_pb2.GetCertificatesRequest,
+        request: _peer_service_pb2.GetCertificatesRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.peer_service_pb2.GetCertificatesResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.GetCertificatesResponse]]:
+    ) -> _typing.Union[_peer_service_pb2.GetCertificatesResponse, _abc.Awaitable[_peer_service_pb2.GetCertificatesResponse]]:
         """The certificates that a node has missed: those of witness changes, and the newest."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetConsistency(
         self,
-        request: twinledger.v1.peer_service_pb2.GetConsistencyRequest,
+        request: _peer_service_pb2.GetConsistencyRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.peer_service_pb2.GetConsistencyResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.GetConsistencyResponse]]:
+    ) -> _typing.Union[_peer_service_pb2.GetConsistencyResponse, _abc.Awaitable[_peer_service_pb2.GetConsistencyResponse]]:
         """The consistency proof between two heads of the called node's history."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetExecuted(
         self,
-        request: twinledger.v1.peer_service_pb2.GetExecutedRequest,
+        request: _peer_service_pb2.GetExecutedRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.peer_service_pb2.GetExecutedResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.GetExecutedResponse]]:
+    ) -> _typing.Union[_peer_service_pb2.GetExecutedResponse, _abc.Awaitable[_peer_service_pb2.GetExecutedResponse]]:
         """One block as the called node executed it, proven under a head."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetState(
         self,
-        request: twinledger.v1.peer_service_pb2.GetStateRequest,
+        request: _peer_service_pb2.GetStateRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.peer_service_pb2.GetStateResponse, collections.abc.Awaitable[twinledger.v1.peer_service_pb2.GetStateResponse]]:
+    ) -> _typing.Union[_peer_service_pb2.GetStateResponse, _abc.Awaitable[_peer_service_pb2.GetStateResponse]]:
         """Values of the called node's state after a block, proven under its state root."""
 
-def add_PeerServiceServicer_to_server(servicer: PeerServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_PeerServiceServicer_to_server(servicer: PeerServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -5,52 +5,58 @@ Private series: the ledger holds their readers and the roots of their samples. A
 protocol 3. See docs/private-series.md, and docs/formats/protocol-3.md for the exact conditions.
 """
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class BindSeries(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class BindSeries(_message.Message):
     """Makes series private, or gives them other readers from now on. Raises the twin's version by 1."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    READERS_FIELD_NUMBER: builtins.int
-    KEEP_DAYS_FIELD_NUMBER: builtins.int
-    REPLACES_FIELD_NUMBER: builtins.int
-    REOPENS_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    AS_OF_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    READERS_FIELD_NUMBER: _builtins.int
+    KEEP_DAYS_FIELD_NUMBER: _builtins.int
+    REPLACES_FIELD_NUMBER: _builtins.int
+    REOPENS_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    AS_OF_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    keep_days: builtins.int
+    keep_days: _builtins.int
     """How many days after its end a day's samples are destroyed. 0: never."""
-    replaces: builtins.bool
+    replaces: _builtins.bool
     """Whether it may replace the present readers or retention of a series."""
-    reopens: builtins.bool
+    reopens: _builtins.bool
     """Whether a period that was erased takes samples again."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    as_of: builtins.int
+    as_of: _builtins.int
     """Fails with COLLECTION_CHANGED if a series that it changes has changed after this height, at
     which its author read the readers. 0: no such condition.
     """
-    @property
-    def series(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def series(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The series, strictly ascending."""
 
-    @property
-    def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def readers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Who may read them, strictly ascending: subjects as in PutContent, all, custodian or
         custodian:ROLE. One is of the owner.
         """
@@ -58,259 +64,293 @@ class BindSeries(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: collections.abc.Iterable[builtins.str] | None = ...,
-        readers: collections.abc.Iterable[builtins.str] | None = ...,
-        keep_days: builtins.int = ...,
-        replaces: builtins.bool = ...,
-        reopens: builtins.bool = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        as_of: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        series: _abc.Iterable[_builtins.str] | None = ...,
+        readers: _abc.Iterable[_builtins.str] | None = ...,
+        keep_days: _builtins.int = ...,
+        replaces: _builtins.bool = ...,
+        reopens: _builtins.bool = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        as_of: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "as_of", b"as_of", "expected_version", b"expected_version", "keep_days", b"keep_days", "observed_at_us", b"observed_at_us", "readers", b"readers", "reopens", b"reopens", "replaces", b"replaces", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "as_of", b"as_of", "expected_version", b"expected_version", "keep_days", b"keep_days", "observed_at_us", b"observed_at_us", "readers", b"readers", "reopens", b"reopens", "replaces", b"replaces", "series", b"series", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___BindSeries = BindSeries
+Global___BindSeries: _TypeAlias = BindSeries  # noqa: Y015
 
-@typing.final
-class UnshareSeries(google.protobuf.message.Message):
+@_typing.final
+class UnshareSeries(_message.Message):
     """Takes past and future samples away from readers. Raises the twin's version by 1."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    READERS_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    FORMER_OWNER_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    READERS_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    FORMER_OWNER_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    former_owner: builtins.str
+    former_owner: _builtins.str
     """The member whose periods it reaches, if that is not the twin's present owner."""
-    @property
-    def series(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def series(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The series, strictly ascending."""
 
-    @property
-    def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def readers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The readers to remove, strictly ascending."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: collections.abc.Iterable[builtins.str] | None = ...,
-        readers: collections.abc.Iterable[builtins.str] | None = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        former_owner: builtins.str = ...,
+        twin_id: _builtins.str = ...,
+        series: _abc.Iterable[_builtins.str] | None = ...,
+        readers: _abc.Iterable[_builtins.str] | None = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        former_owner: _builtins.str = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "former_owner", b"former_owner", "observed_at_us", b"observed_at_us", "readers", b"readers", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "former_owner", b"former_owner", "observed_at_us", b"observed_at_us", "readers", b"readers", "series", b"series", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___UnshareSeries = UnshareSeries
+Global___UnshareSeries: _TypeAlias = UnshareSeries  # noqa: Y015
 
-@typing.final
-class EraseSeries(google.protobuf.message.Message):
+@_typing.final
+class EraseSeries(_message.Message):
     """Asks every holder to destroy the private samples of series. Raises the twin's version by 1."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    FORMER_OWNER_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    FORMER_OWNER_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin; it may be retired."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    former_owner: builtins.str
+    former_owner: _builtins.str
     """The member whose periods it reaches, if that is not the twin's present owner."""
-    @property
-    def series(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def series(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The series, strictly ascending."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: collections.abc.Iterable[builtins.str] | None = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        former_owner: builtins.str = ...,
+        twin_id: _builtins.str = ...,
+        series: _abc.Iterable[_builtins.str] | None = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        former_owner: _builtins.str = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "former_owner", b"former_owner", "observed_at_us", b"observed_at_us", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "former_owner", b"former_owner", "observed_at_us", b"observed_at_us", "series", b"series", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___EraseSeries = EraseSeries
+Global___EraseSeries: _TypeAlias = EraseSeries  # noqa: Y015
 
-@typing.final
-class SetPrivateModel(google.protobuf.message.Message):
+@_typing.final
+class SetPrivateModel(_message.Message):
     """Keeps public samples out of all twins of a model that the first author's member owns, and lets
     their writers bind series to these readers. Needs an admin.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MODEL_FIELD_NUMBER: builtins.int
-    READERS_FIELD_NUMBER: builtins.int
-    KEEP_DAYS_FIELD_NUMBER: builtins.int
-    model: builtins.str
+    MODEL_FIELD_NUMBER: _builtins.int
+    READERS_FIELD_NUMBER: _builtins.int
+    KEEP_DAYS_FIELD_NUMBER: _builtins.int
+    model: _builtins.str
     """The model, as in PutFleetRule."""
-    keep_days: builtins.int
+    keep_days: _builtins.int
     """As in BindSeries."""
-    @property
-    def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def readers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The readers, as in BindSeries. None: new series of the model may be public again."""
 
     def __init__(
         self,
         *,
-        model: builtins.str = ...,
-        readers: collections.abc.Iterable[builtins.str] | None = ...,
-        keep_days: builtins.int = ...,
+        model: _builtins.str = ...,
+        readers: _abc.Iterable[_builtins.str] | None = ...,
+        keep_days: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["keep_days", b"keep_days", "model", b"model", "readers", b"readers"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["keep_days", b"keep_days", "model", b"model", "readers", b"readers"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SetPrivateModel = SetPrivateModel
+Global___SetPrivateModel: _TypeAlias = SetPrivateModel  # noqa: Y015
 
-@typing.final
-class CommitSegment(google.protobuf.message.Message):
+@_typing.final
+class CommitSegment(_message.Message):
     """Adds a segment, which its author has staged, to a day of a collection. It updates no twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    ROOT_FIELD_NUMBER: builtins.int
-    FILE_FIELD_NUMBER: builtins.int
-    HOURS_FIELD_NUMBER: builtins.int
-    CORRECTS_FIELD_NUMBER: builtins.int
-    AS_OF_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    ROOT_FIELD_NUMBER: _builtins.int
+    FILE_FIELD_NUMBER: _builtins.int
+    HOURS_FIELD_NUMBER: _builtins.int
+    CORRECTS_FIELD_NUMBER: _builtins.int
+    AS_OF_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    day: builtins.int
+    day: _builtins.int
     """The day of its samples, counted from 1970."""
-    root: builtins.bytes
+    root: _builtins.bytes
     """The root of its tree, 48 bytes."""
-    file: builtins.bytes
+    file: _builtins.bytes
     """The SHA-256 of its file."""
-    hours: builtins.int
+    hours: _builtins.int
     """Bit h is set if it has a leaf of the hour h."""
-    corrects: builtins.bool
+    corrects: _builtins.bool
     """Whether it holds corrections, and not samples."""
-    as_of: builtins.int
+    as_of: _builtins.int
     """The height at which its author read the bindings, rights and models of its series."""
     def __init__(
         self,
         *,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        root: builtins.bytes = ...,
-        file: builtins.bytes = ...,
-        hours: builtins.int = ...,
-        corrects: builtins.bool = ...,
-        as_of: builtins.int = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        root: _builtins.bytes = ...,
+        file: _builtins.bytes = ...,
+        hours: _builtins.int = ...,
+        corrects: _builtins.bool = ...,
+        as_of: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["as_of", b"as_of", "collection", b"collection", "corrects", b"corrects", "day", b"day", "file", b"file", "hours", b"hours", "root", b"root"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["as_of", b"as_of", "collection", b"collection", "corrects", b"corrects", "day", b"day", "file", b"file", "hours", b"hours", "root", b"root"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___CommitSegment = CommitSegment
+Global___CommitSegment: _TypeAlias = CommitSegment  # noqa: Y015
 
-@typing.final
-class SealDay(google.protobuf.message.Message):
+@_typing.final
+class SealDay(_message.Message):
     """States that one tree holds all that counts of a day's first segments. Needs an admin or auditor of
     the collection's owner.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    NUMBER_FIELD_NUMBER: builtins.int
-    SEGMENTS_FIELD_NUMBER: builtins.int
-    DIGEST_FIELD_NUMBER: builtins.int
-    ROOT_FIELD_NUMBER: builtins.int
-    FILE_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    SEGMENTS_FIELD_NUMBER: _builtins.int
+    DIGEST_FIELD_NUMBER: _builtins.int
+    ROOT_FIELD_NUMBER: _builtins.int
+    FILE_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    day: builtins.int
+    day: _builtins.int
     """The day, counted from 1970."""
-    number: builtins.int
+    number: _builtins.int
     """The seal's number: 1 more than that of the day's last."""
-    segments: builtins.int
+    segments: _builtins.int
     """How many segments it covers."""
-    digest: builtins.bytes
+    digest: _builtins.bytes
     """The day's digest after those, 32 bytes."""
-    root: builtins.bytes
+    root: _builtins.bytes
     """The root of its tree, 48 bytes."""
-    file: builtins.bytes
+    file: _builtins.bytes
     """The SHA-256 of its file."""
     def __init__(
         self,
         *,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        number: builtins.int = ...,
-        segments: builtins.int = ...,
-        digest: builtins.bytes = ...,
-        root: builtins.bytes = ...,
-        file: builtins.bytes = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        number: _builtins.int = ...,
+        segments: _builtins.int = ...,
+        digest: _builtins.bytes = ...,
+        root: _builtins.bytes = ...,
+        file: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["collection", b"collection", "day", b"day", "digest", b"digest", "file", b"file", "number", b"number", "root", b"root", "segments", b"segments"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["collection", b"collection", "day", b"day", "digest", b"digest", "file", b"file", "number", b"number", "root", b"root", "segments", b"segments"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SealDay = SealDay
+Global___SealDay: _TypeAlias = SealDay  # noqa: Y015
 
-@typing.final
-class AnswerSeal(google.protobuf.message.Message):
+@_typing.final
+class AnswerSeal(_message.Message):
     """Confirms or disputes a seal. Needs an admin or auditor of a holder."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    NUMBER_FIELD_NUMBER: builtins.int
-    ROOT_FIELD_NUMBER: builtins.int
-    CONFIRMS_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    ROOT_FIELD_NUMBER: _builtins.int
+    CONFIRMS_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    day: builtins.int
+    day: _builtins.int
     """The day, counted from 1970."""
-    number: builtins.int
+    number: _builtins.int
     """The seal's number."""
-    root: builtins.bytes
+    root: _builtins.bytes
     """Its root."""
-    confirms: builtins.bool
+    confirms: _builtins.bool
     """Whether the author computed the same from the segments."""
     def __init__(
         self,
         *,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        number: builtins.int = ...,
-        root: builtins.bytes = ...,
-        confirms: builtins.bool = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        number: _builtins.int = ...,
+        root: _builtins.bytes = ...,
+        confirms: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["collection", b"collection", "confirms", b"confirms", "day", b"day", "number", b"number", "root", b"root"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["collection", b"collection", "confirms", b"confirms", "day", b"day", "number", b"number", "root", b"root"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AnswerSeal = AnswerSeal
+Global___AnswerSeal: _TypeAlias = AnswerSeal  # noqa: Y015

@@ -7,69 +7,83 @@ A client also names the newest protocol that it understands, as in `twinledger-p
 The default is 1. What depends on a later protocol is withheld, or refused with PROTOCOL_UNKNOWN.
 """
 
-import builtins
-import google.protobuf.descriptor
-import google.protobuf.message
-import typing
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class ReadTokenBody(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class ReadTokenBody(_message.Message):
     """The caller and the call. Serialized once and signed; see docs/formats, "Read token"."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHAIN_ID_FIELD_NUMBER: builtins.int
-    NODE_FIELD_NUMBER: builtins.int
-    METHOD_FIELD_NUMBER: builtins.int
-    IDENTITY_FIELD_NUMBER: builtins.int
-    ISSUED_AT_US_FIELD_NUMBER: builtins.int
-    EXPIRES_AT_US_FIELD_NUMBER: builtins.int
-    chain_id: builtins.bytes
+    CHAIN_ID_FIELD_NUMBER: _builtins.int
+    NODE_FIELD_NUMBER: _builtins.int
+    METHOD_FIELD_NUMBER: _builtins.int
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    ISSUED_AT_US_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_US_FIELD_NUMBER: _builtins.int
+    chain_id: _builtins.bytes
     """The chain, 32 bytes; empty only for GetConsortium, which returns it."""
-    node: builtins.str
+    node: _builtins.str
     """The node that is called: its id, or the client address that the ledger has for it."""
-    method: builtins.str
+    method: _builtins.str
     """The full method name, for example /twinledger.v1.TwinService/GetTwin."""
-    identity: builtins.str
+    identity: _builtins.str
     """The caller: member/name."""
-    issued_at_us: builtins.int
+    issued_at_us: _builtins.int
     """When it was issued; microseconds since 1970."""
-    expires_at_us: builtins.int
+    expires_at_us: _builtins.int
     """The last moment at which a call may start with it: at most a minute after it was issued."""
     def __init__(
         self,
         *,
-        chain_id: builtins.bytes = ...,
-        node: builtins.str = ...,
-        method: builtins.str = ...,
-        identity: builtins.str = ...,
-        issued_at_us: builtins.int = ...,
-        expires_at_us: builtins.int = ...,
+        chain_id: _builtins.bytes = ...,
+        node: _builtins.str = ...,
+        method: _builtins.str = ...,
+        identity: _builtins.str = ...,
+        issued_at_us: _builtins.int = ...,
+        expires_at_us: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["chain_id", b"chain_id", "expires_at_us", b"expires_at_us", "identity", b"identity", "issued_at_us", b"issued_at_us", "method", b"method", "node", b"node"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chain_id", b"chain_id", "expires_at_us", b"expires_at_us", "identity", b"identity", "issued_at_us", b"issued_at_us", "method", b"method", "node", b"node"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadTokenBody = ReadTokenBody
+Global___ReadTokenBody: _TypeAlias = ReadTokenBody  # noqa: Y015
 
-@typing.final
-class ReadToken(google.protobuf.message.Message):
+@_typing.final
+class ReadToken(_message.Message):
     """A token as it is sent."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    BODY_FIELD_NUMBER: builtins.int
-    SIGNATURE_FIELD_NUMBER: builtins.int
-    body: builtins.bytes
+    BODY_FIELD_NUMBER: _builtins.int
+    SIGNATURE_FIELD_NUMBER: _builtins.int
+    body: _builtins.bytes
     """The serialized ReadTokenBody, as it was signed."""
-    signature: builtins.bytes
+    signature: _builtins.bytes
     """The identity's signature, 64 bytes."""
     def __init__(
         self,
         *,
-        body: builtins.bytes = ...,
-        signature: builtins.bytes = ...,
+        body: _builtins.bytes = ...,
+        signature: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["body", b"body", "signature", b"signature"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["body", b"body", "signature", b"signature"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadToken = ReadToken
+Global___ReadToken: _TypeAlias = ReadToken  # noqa: Y015

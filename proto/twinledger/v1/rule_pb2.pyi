@@ -3,92 +3,102 @@
 isort:skip_file
 Rules: conditions and effects that every node executes after a transaction. See docs/rules.md."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.value_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import value_pb2 as _value_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class Expression(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class Expression(_message.Message):
     """One node of an expression's syntax tree. Exactly one kind is set."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    LITERAL_FIELD_NUMBER: builtins.int
-    READ_FIELD_NUMBER: builtins.int
-    VARIABLE_FIELD_NUMBER: builtins.int
-    CALL_FIELD_NUMBER: builtins.int
-    ARGUMENTS_FIELD_NUMBER: builtins.int
-    read: builtins.str
+    LITERAL_FIELD_NUMBER: _builtins.int
+    READ_FIELD_NUMBER: _builtins.int
+    VARIABLE_FIELD_NUMBER: _builtins.int
+    CALL_FIELD_NUMBER: _builtins.int
+    ARGUMENTS_FIELD_NUMBER: _builtins.int
+    read: _builtins.str
     """A part of the twin: reported/PATH, desired/PATH, or telemetry/SERIES for its latest sample.
     The last segments may be keys of a map. In the second edition it may follow before/ for the
     previous value, or related/NAME/ for the target of the twin's only relationship of that name.
     """
-    variable: builtins.str
+    variable: _builtins.str
     """The item of an enclosing exists or all."""
-    call: builtins.str
+    call: _builtins.str
     """The name of an operator or function; docs/formats, "Rules", lists them."""
-    @property
-    def literal(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def literal(self) -> _value_pb2.Value:
         """A constant that is neither a list nor a map."""
 
-    @property
-    def arguments(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Expression]:
+    @_builtins.property
+    def arguments(self) -> _containers.RepeatedCompositeFieldContainer[Global___Expression]:
         """The arguments of a call."""
 
     def __init__(
         self,
         *,
-        literal: twinledger.v1.value_pb2.Value | None = ...,
-        read: builtins.str = ...,
-        variable: builtins.str = ...,
-        call: builtins.str = ...,
-        arguments: collections.abc.Iterable[global___Expression] | None = ...,
+        literal: _value_pb2.Value | None = ...,
+        read: _builtins.str = ...,
+        variable: _builtins.str = ...,
+        call: _builtins.str = ...,
+        arguments: _abc.Iterable[Global___Expression] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["call", b"call", "kind", b"kind", "literal", b"literal", "read", b"read", "variable", b"variable"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["arguments", b"arguments", "call", b"call", "kind", b"kind", "literal", b"literal", "read", b"read", "variable", b"variable"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["literal", "read", "variable", "call"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["call", b"call", "kind", b"kind", "literal", b"literal", "read", b"read", "variable", b"variable"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["arguments", b"arguments", "call", b"call", "kind", b"kind", "literal", b"literal", "read", b"read", "variable", b"variable"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_kind: _TypeAlias = _typing.Literal["literal", "read", "variable", "call"]  # noqa: Y015
+    _WhichOneofArgType_kind: _TypeAlias = _typing.Literal["kind", b"kind"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_kind) -> _WhichOneofReturnType_kind | None: ...
 
-global___Expression = Expression
+Global___Expression: _TypeAlias = Expression  # noqa: Y015
 
-@typing.final
-class RuleDefinition(google.protobuf.message.Message):
+@_typing.final
+class RuleDefinition(_message.Message):
     """One version of a rule, without the member that adds it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    MODEL_FIELD_NUMBER: builtins.int
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    REQUIRE_FIELD_NUMBER: builtins.int
-    DERIVE_FIELD_NUMBER: builtins.int
-    WHEN_FIELD_NUMBER: builtins.int
-    SECOND_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    REQUIRE_FIELD_NUMBER: _builtins.int
+    DERIVE_FIELD_NUMBER: _builtins.int
+    WHEN_FIELD_NUMBER: _builtins.int
+    SECOND_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Its name among the member's rules: 1 to 48 of a-z 0-9 - beginning with a letter."""
-    model: builtins.str
+    model: _builtins.str
     """Every twin with exactly this model or label."""
-    twin_id: builtins.str
+    twin_id: _builtins.str
     """One twin."""
-    @property
-    def require(self) -> global___Expression:
+    @_builtins.property
+    def require(self) -> Global___Expression:
         """Rejects a transaction after which this is not true."""
 
-    @property
-    def derive(self) -> global___Assignment:
+    @_builtins.property
+    def derive(self) -> Global___Assignment:
         """Keeps a property equal to an expression."""
 
-    @property
-    def when(self) -> global___When:
+    @_builtins.property
+    def when(self) -> Global___When:
         """Acts when a condition becomes true."""
 
-    @property
-    def second(self) -> global___SecondEdition:
+    @_builtins.property
+    def second(self) -> Global___SecondEdition:
         """Protocol 2. It sees every sample and the passing of time, and may read the paths and raise
         the events that it names on the twins that it binds.
         """
@@ -96,50 +106,58 @@ class RuleDefinition(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        model: builtins.str = ...,
-        twin_id: builtins.str = ...,
-        require: global___Expression | None = ...,
-        derive: global___Assignment | None = ...,
-        when: global___When | None = ...,
-        second: global___SecondEdition | None = ...,
+        name: _builtins.str = ...,
+        model: _builtins.str = ...,
+        twin_id: _builtins.str = ...,
+        require: Global___Expression | None = ...,
+        derive: Global___Assignment | None = ...,
+        when: Global___When | None = ...,
+        second: Global___SecondEdition | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["derive", b"derive", "edition", b"edition", "kind", b"kind", "model", b"model", "require", b"require", "scope", b"scope", "second", b"second", "twin_id", b"twin_id", "when", b"when"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["derive", b"derive", "edition", b"edition", "kind", b"kind", "model", b"model", "name", b"name", "require", b"require", "scope", b"scope", "second", b"second", "twin_id", b"twin_id", "when", b"when"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["edition", b"edition"]) -> typing.Literal["second"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["require", "derive", "when"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["scope", b"scope"]) -> typing.Literal["model", "twin_id"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["derive", b"derive", "edition", b"edition", "kind", b"kind", "model", b"model", "require", b"require", "scope", b"scope", "second", b"second", "twin_id", b"twin_id", "when", b"when"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["derive", b"derive", "edition", b"edition", "kind", b"kind", "model", b"model", "name", b"name", "require", b"require", "scope", b"scope", "second", b"second", "twin_id", b"twin_id", "when", b"when"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_edition: _TypeAlias = _typing.Literal["second"]  # noqa: Y015
+    _WhichOneofArgType_edition: _TypeAlias = _typing.Literal["edition", b"edition"]  # noqa: Y015
+    _WhichOneofReturnType_kind: _TypeAlias = _typing.Literal["require", "derive", "when"]  # noqa: Y015
+    _WhichOneofArgType_kind: _TypeAlias = _typing.Literal["kind", b"kind"]  # noqa: Y015
+    _WhichOneofReturnType_scope: _TypeAlias = _typing.Literal["model", "twin_id"]  # noqa: Y015
+    _WhichOneofArgType_scope: _TypeAlias = _typing.Literal["scope", b"scope"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_edition) -> _WhichOneofReturnType_edition | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_kind) -> _WhichOneofReturnType_kind | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_scope) -> _WhichOneofReturnType_scope | None: ...
 
-global___RuleDefinition = RuleDefinition
+Global___RuleDefinition: _TypeAlias = RuleDefinition  # noqa: Y015
 
-@typing.final
-class SecondEdition(google.protobuf.message.Message):
+@_typing.final
+class SecondEdition(_message.Message):
     """The scope and the terms of a rule of the second edition."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SUBTYPES_FIELD_NUMBER: builtins.int
-    FOLLOWS_FIELD_NUMBER: builtins.int
-    PARTIES_FIELD_NUMBER: builtins.int
-    PROTECTS_FIELD_NUMBER: builtins.int
-    WRITES_WITHOUT_GRANT_FIELD_NUMBER: builtins.int
-    subtypes: builtins.bool
+    SUBTYPES_FIELD_NUMBER: _builtins.int
+    FOLLOWS_FIELD_NUMBER: _builtins.int
+    PARTIES_FIELD_NUMBER: _builtins.int
+    PROTECTS_FIELD_NUMBER: _builtins.int
+    WRITES_WITHOUT_GRANT_FIELD_NUMBER: _builtins.int
+    subtypes: _builtins.bool
     """Whether it also binds later versions of its registered model, and the subtypes of all those."""
-    follows: builtins.bool
+    follows: _builtins.bool
     """Whether it goes on binding a twin that is transferred or migrated."""
-    writes_without_grant: builtins.bool
+    writes_without_grant: _builtins.bool
     """Protocol 3. Whether it sets the properties that it names on the twins that it binds, whatever
     their access rules say. Whoever accepts it or buys such a twin must set grants_writes.
     """
-    @property
-    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def parties(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The members whose admin or delegate must agree to its end: at most 4, distinct and ascending."""
 
-    @property
-    def protects(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def protects(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Protocol 3. What only the parties together may change on the twins that it binds: some of
         alarms, readings, results and settings, distinct and ascending. See docs/contracts.md.
         """
@@ -147,71 +165,78 @@ class SecondEdition(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        subtypes: builtins.bool = ...,
-        follows: builtins.bool = ...,
-        parties: collections.abc.Iterable[builtins.str] | None = ...,
-        protects: collections.abc.Iterable[builtins.str] | None = ...,
-        writes_without_grant: builtins.bool = ...,
+        subtypes: _builtins.bool = ...,
+        follows: _builtins.bool = ...,
+        parties: _abc.Iterable[_builtins.str] | None = ...,
+        protects: _abc.Iterable[_builtins.str] | None = ...,
+        writes_without_grant: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["follows", b"follows", "parties", b"parties", "protects", b"protects", "subtypes", b"subtypes", "writes_without_grant", b"writes_without_grant"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["follows", b"follows", "parties", b"parties", "protects", b"protects", "subtypes", b"subtypes", "writes_without_grant", b"writes_without_grant"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SecondEdition = SecondEdition
+Global___SecondEdition: _TypeAlias = SecondEdition  # noqa: Y015
 
-@typing.final
-class Assignment(google.protobuf.message.Message):
+@_typing.final
+class Assignment(_message.Message):
     """A property and the expression that gives its value."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PATH_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    path: builtins.str
+    PATH_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    path: _builtins.str
     """reported/PATH or desired/PATH."""
-    @property
-    def value(self) -> global___Expression:
+    @_builtins.property
+    def value(self) -> Global___Expression:
         """Its value."""
 
     def __init__(
         self,
         *,
-        path: builtins.str = ...,
-        value: global___Expression | None = ...,
+        path: _builtins.str = ...,
+        value: Global___Expression | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["path", b"path", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["path", b"path", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Assignment = Assignment
+Global___Assignment: _TypeAlias = Assignment  # noqa: Y015
 
-@typing.final
-class When(google.protobuf.message.Message):
+@_typing.final
+class When(_message.Message):
     """Acts when a condition was not true before a transaction and is true after it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CONDITION_FIELD_NUMBER: builtins.int
-    DEAD_TIME_US_FIELD_NUMBER: builtins.int
-    ACTIONS_FIELD_NUMBER: builtins.int
-    DURATION_US_FIELD_NUMBER: builtins.int
-    SILENT_FIELD_NUMBER: builtins.int
-    IN_TOTAL_FIELD_NUMBER: builtins.int
-    dead_time_us: builtins.int
+    CONDITION_FIELD_NUMBER: _builtins.int
+    DEAD_TIME_US_FIELD_NUMBER: _builtins.int
+    ACTIONS_FIELD_NUMBER: _builtins.int
+    DURATION_US_FIELD_NUMBER: _builtins.int
+    SILENT_FIELD_NUMBER: _builtins.int
+    IN_TOTAL_FIELD_NUMBER: _builtins.int
+    dead_time_us: _builtins.int
     """The least time between two firings for one twin, in microseconds."""
-    duration_us: builtins.int
+    duration_us: _builtins.int
     """Second edition. How long the condition must be true, in microseconds; at most 3,660 days."""
-    in_total: builtins.bool
+    in_total: _builtins.bool
     """Protocol 3. Mirrors add up all stretches in which the condition is true; the ledger fires as
     without it. It needs a duration, and allows only raise_event, no silence and no dead time.
     """
-    @property
-    def condition(self) -> global___Expression:
+    @_builtins.property
+    def condition(self) -> Global___Expression:
         """The condition."""
 
-    @property
-    def actions(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___RuleAction]:
+    @_builtins.property
+    def actions(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleAction]:
         """The actions, in order; all take effect or none."""
 
-    @property
-    def silent(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def silent(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Second edition. Properties and series, as in Expression.read, none of which may be written
         during that time: at most 8, distinct and ascending.
         """
@@ -219,193 +244,214 @@ class When(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        condition: global___Expression | None = ...,
-        dead_time_us: builtins.int = ...,
-        actions: collections.abc.Iterable[global___RuleAction] | None = ...,
-        duration_us: builtins.int = ...,
-        silent: collections.abc.Iterable[builtins.str] | None = ...,
-        in_total: builtins.bool = ...,
+        condition: Global___Expression | None = ...,
+        dead_time_us: _builtins.int = ...,
+        actions: _abc.Iterable[Global___RuleAction] | None = ...,
+        duration_us: _builtins.int = ...,
+        silent: _abc.Iterable[_builtins.str] | None = ...,
+        in_total: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["condition", b"condition"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["actions", b"actions", "condition", b"condition", "dead_time_us", b"dead_time_us", "duration_us", b"duration_us", "in_total", b"in_total", "silent", b"silent"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["condition", b"condition"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["actions", b"actions", "condition", b"condition", "dead_time_us", b"dead_time_us", "duration_us", b"duration_us", "in_total", b"in_total", "silent", b"silent"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___When = When
+Global___When: _TypeAlias = When  # noqa: Y015
 
-@typing.final
-class RuleAction(google.protobuf.message.Message):
+@_typing.final
+class RuleAction(_message.Message):
     """One action of a rule. Exactly one kind is set."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SET_FIELD_NUMBER: builtins.int
-    SEND_FIELD_NUMBER: builtins.int
-    CREATE_FIELD_NUMBER: builtins.int
-    RAISE_EVENT_FIELD_NUMBER: builtins.int
-    @property
-    def set(self) -> global___SetAction:
+    SET_FIELD_NUMBER: _builtins.int
+    SEND_FIELD_NUMBER: _builtins.int
+    CREATE_FIELD_NUMBER: _builtins.int
+    RAISE_EVENT_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def set(self) -> Global___SetAction:
         """Sets properties."""
 
-    @property
-    def send(self) -> global___SendAction:
+    @_builtins.property
+    def send(self) -> Global___SendAction:
         """Sends a command."""
 
-    @property
-    def create(self) -> global___CreateAction:
+    @_builtins.property
+    def create(self) -> Global___CreateAction:
         """Creates a related twin."""
 
-    @property
-    def raise_event(self) -> global___RaiseAction:
+    @_builtins.property
+    def raise_event(self) -> Global___RaiseAction:
         """Raises an event."""
 
     def __init__(
         self,
         *,
-        set: global___SetAction | None = ...,
-        send: global___SendAction | None = ...,
-        create: global___CreateAction | None = ...,
-        raise_event: global___RaiseAction | None = ...,
+        set: Global___SetAction | None = ...,
+        send: Global___SendAction | None = ...,
+        create: Global___CreateAction | None = ...,
+        raise_event: Global___RaiseAction | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["create", b"create", "kind", b"kind", "raise_event", b"raise_event", "send", b"send", "set", b"set"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["create", b"create", "kind", b"kind", "raise_event", b"raise_event", "send", b"send", "set", b"set"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["set", "send", "create", "raise_event"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["create", b"create", "kind", b"kind", "raise_event", b"raise_event", "send", b"send", "set", b"set"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["create", b"create", "kind", b"kind", "raise_event", b"raise_event", "send", b"send", "set", b"set"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_kind: _TypeAlias = _typing.Literal["set", "send", "create", "raise_event"]  # noqa: Y015
+    _WhichOneofArgType_kind: _TypeAlias = _typing.Literal["kind", b"kind"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_kind) -> _WhichOneofReturnType_kind | None: ...
 
-global___RuleAction = RuleAction
+Global___RuleAction: _TypeAlias = RuleAction  # noqa: Y015
 
-@typing.final
-class SetAction(google.protobuf.message.Message):
+@_typing.final
+class SetAction(_message.Message):
     """Sets properties of the twin or of a related one."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RELATIONSHIP_FIELD_NUMBER: builtins.int
-    ASSIGNMENTS_FIELD_NUMBER: builtins.int
-    EACH_FIELD_NUMBER: builtins.int
-    relationship: builtins.str
+    RELATIONSHIP_FIELD_NUMBER: _builtins.int
+    ASSIGNMENTS_FIELD_NUMBER: _builtins.int
+    EACH_FIELD_NUMBER: _builtins.int
+    relationship: _builtins.str
     """Empty for the twin itself; else the target of its only relationship of this name."""
-    each: builtins.bool
+    each: _builtins.bool
     """Second edition. It acts on every target of the relationship. One action of a rule may do so."""
-    @property
-    def assignments(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Assignment]:
+    @_builtins.property
+    def assignments(self) -> _containers.RepeatedCompositeFieldContainer[Global___Assignment]:
         """The properties, at least one."""
 
     def __init__(
         self,
         *,
-        relationship: builtins.str = ...,
-        assignments: collections.abc.Iterable[global___Assignment] | None = ...,
-        each: builtins.bool = ...,
+        relationship: _builtins.str = ...,
+        assignments: _abc.Iterable[Global___Assignment] | None = ...,
+        each: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["assignments", b"assignments", "each", b"each", "relationship", b"relationship"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["assignments", b"assignments", "each", b"each", "relationship", b"relationship"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SetAction = SetAction
+Global___SetAction: _TypeAlias = SetAction  # noqa: Y015
 
-@typing.final
-class SendAction(google.protobuf.message.Message):
+@_typing.final
+class SendAction(_message.Message):
     """Sends a command to the devices of the twin or of a related one."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RELATIONSHIP_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    TIMEOUT_US_FIELD_NUMBER: builtins.int
-    EACH_FIELD_NUMBER: builtins.int
-    relationship: builtins.str
+    RELATIONSHIP_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    TIMEOUT_US_FIELD_NUMBER: _builtins.int
+    EACH_FIELD_NUMBER: _builtins.int
+    relationship: _builtins.str
     """Empty for the twin itself; else the target of its only relationship of this name."""
-    name: builtins.str
+    name: _builtins.str
     """The command's name."""
-    timeout_us: builtins.int
+    timeout_us: _builtins.int
     """The time from the block's time to the deadline, in microseconds."""
-    each: builtins.bool
+    each: _builtins.bool
     """Second edition. As in SetAction."""
-    @property
-    def value(self) -> global___Expression:
+    @_builtins.property
+    def value(self) -> Global___Expression:
         """The request's value. Absent: null."""
 
     def __init__(
         self,
         *,
-        relationship: builtins.str = ...,
-        name: builtins.str = ...,
-        value: global___Expression | None = ...,
-        timeout_us: builtins.int = ...,
-        each: builtins.bool = ...,
+        relationship: _builtins.str = ...,
+        name: _builtins.str = ...,
+        value: Global___Expression | None = ...,
+        timeout_us: _builtins.int = ...,
+        each: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["each", b"each", "name", b"name", "relationship", b"relationship", "timeout_us", b"timeout_us", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["each", b"each", "name", b"name", "relationship", b"relationship", "timeout_us", b"timeout_us", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SendAction = SendAction
+Global___SendAction: _TypeAlias = SendAction  # noqa: Y015
 
-@typing.final
-class CreateAction(google.protobuf.message.Message):
+@_typing.final
+class CreateAction(_message.Message):
     """Creates a twin, owned by the rule's member, with a relationship to the twin that caused it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MODEL_FIELD_NUMBER: builtins.int
-    RELATIONSHIP_FIELD_NUMBER: builtins.int
-    ASSIGNMENTS_FIELD_NUMBER: builtins.int
-    model: builtins.str
+    MODEL_FIELD_NUMBER: _builtins.int
+    RELATIONSHIP_FIELD_NUMBER: _builtins.int
+    ASSIGNMENTS_FIELD_NUMBER: _builtins.int
+    model: _builtins.str
     """The new twin's model or label."""
-    relationship: builtins.str
+    relationship: _builtins.str
     """The name of its relationship to the twin."""
-    @property
-    def assignments(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Assignment]:
+    @_builtins.property
+    def assignments(self) -> _containers.RepeatedCompositeFieldContainer[Global___Assignment]:
         """Its first properties."""
 
     def __init__(
         self,
         *,
-        model: builtins.str = ...,
-        relationship: builtins.str = ...,
-        assignments: collections.abc.Iterable[global___Assignment] | None = ...,
+        model: _builtins.str = ...,
+        relationship: _builtins.str = ...,
+        assignments: _abc.Iterable[Global___Assignment] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["assignments", b"assignments", "model", b"model", "relationship", b"relationship"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["assignments", b"assignments", "model", b"model", "relationship", b"relationship"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___CreateAction = CreateAction
+Global___CreateAction: _TypeAlias = CreateAction  # noqa: Y015
 
-@typing.final
-class RaiseAction(google.protobuf.message.Message):
+@_typing.final
+class RaiseAction(_message.Message):
     """Raises an event on the twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """The event's name."""
-    @property
-    def value(self) -> global___Expression:
+    @_builtins.property
+    def value(self) -> Global___Expression:
         """Its value. Absent: null."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        value: global___Expression | None = ...,
+        name: _builtins.str = ...,
+        value: Global___Expression | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["name", b"name", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RaiseAction = RaiseAction
+Global___RaiseAction: _TypeAlias = RaiseAction  # noqa: Y015
 
-@typing.final
-class AddRule(google.protobuf.message.Message):
+@_typing.final
+class AddRule(_message.Message):
     """Adds a version of a rule for the first author's member. It binds no twin until it is accepted."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    DEFINITION_FIELD_NUMBER: builtins.int
-    VERSION_FIELD_NUMBER: builtins.int
-    OFFERED_TO_FIELD_NUMBER: builtins.int
-    version: builtins.int
+    DEFINITION_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    OFFERED_TO_FIELD_NUMBER: _builtins.int
+    version: _builtins.int
     """1 for a new rule, else one more than its latest version."""
-    @property
-    def definition(self) -> global___RuleDefinition:
+    @_builtins.property
+    def definition(self) -> Global___RuleDefinition:
         """The rule."""
 
-    @property
-    def offered_to(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def offered_to(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The members that may accept a version that creates twins, besides its own: distinct and
         ascending. Empty for any other version, which every member may accept.
         """
@@ -413,114 +459,133 @@ class AddRule(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        definition: global___RuleDefinition | None = ...,
-        version: builtins.int = ...,
-        offered_to: collections.abc.Iterable[builtins.str] | None = ...,
+        definition: Global___RuleDefinition | None = ...,
+        version: _builtins.int = ...,
+        offered_to: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["definition", b"definition"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["definition", b"definition", "offered_to", b"offered_to", "version", b"version"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "offered_to", b"offered_to", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AddRule = AddRule
+Global___AddRule: _TypeAlias = AddRule  # noqa: Y015
 
-@typing.final
-class AcceptRule(google.protobuf.message.Message):
+@_typing.final
+class AcceptRule(_message.Message):
     """Binds the first author's member's twins by one version of a rule, in place of any other version."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RULE_FIELD_NUMBER: builtins.int
-    VERSION_FIELD_NUMBER: builtins.int
-    GRANTS_WRITES_FIELD_NUMBER: builtins.int
-    rule: builtins.str
+    RULE_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    GRANTS_WRITES_FIELD_NUMBER: _builtins.int
+    rule: _builtins.str
     """The rule's full name, member/name."""
-    version: builtins.int
+    version: _builtins.int
     """The version."""
-    grants_writes: builtins.bool
+    grants_writes: _builtins.bool
     """Protocol 3. Must be true exactly if the version writes without a grant."""
     def __init__(
         self,
         *,
-        rule: builtins.str = ...,
-        version: builtins.int = ...,
-        grants_writes: builtins.bool = ...,
+        rule: _builtins.str = ...,
+        version: _builtins.int = ...,
+        grants_writes: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["grants_writes", b"grants_writes", "rule", b"rule", "version", b"version"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["grants_writes", b"grants_writes", "rule", b"rule", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AcceptRule = AcceptRule
+Global___AcceptRule: _TypeAlias = AcceptRule  # noqa: Y015
 
-@typing.final
-class DisableRule(google.protobuf.message.Message):
+@_typing.final
+class DisableRule(_message.Message):
     """Frees the twins of the first author's member from a rule, except those that it followed."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RULE_FIELD_NUMBER: builtins.int
-    EVERYWHERE_FIELD_NUMBER: builtins.int
-    rule: builtins.str
+    RULE_FIELD_NUMBER: _builtins.int
+    EVERYWHERE_FIELD_NUMBER: _builtins.int
+    rule: _builtins.str
     """The rule's full name, member/name."""
-    everywhere: builtins.bool
+    everywhere: _builtins.bool
     """Ends all its versions so far for every member. Only the rule's own member may do that."""
     def __init__(
         self,
         *,
-        rule: builtins.str = ...,
-        everywhere: builtins.bool = ...,
+        rule: _builtins.str = ...,
+        everywhere: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["everywhere", b"everywhere", "rule", b"rule"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["everywhere", b"everywhere", "rule", b"rule"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___DisableRule = DisableRule
+Global___DisableRule: _TypeAlias = DisableRule  # noqa: Y015
 
-@typing.final
-class TriggerRule(google.protobuf.message.Message):
+@_typing.final
+class TriggerRule(_message.Message):
     """Has the ledger do what is due for a rule and a twin: because time has passed, or because the rule
     has not reached each related twin yet. Needs an admin or auditor of any member as the first author.
     The transaction fails with RULE_NOT_DUE if none of its triggers is due.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    RULE_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    rule: builtins.str
+    rule: _builtins.str
     """The rule's full name, member/name."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        rule: builtins.str = ...,
+        twin_id: _builtins.str = ...,
+        rule: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["rule", b"rule", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["rule", b"rule", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TriggerRule = TriggerRule
+Global___TriggerRule: _TypeAlias = TriggerRule  # noqa: Y015
 
-@typing.final
-class EndRule(google.protobuf.message.Message):
+@_typing.final
+class EndRule(_message.Message):
     """Frees one twin from a rule that followed it. Needs an admin or a delegate of the twin's owner, and
     of each of the rule's parties. Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    RULE_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    rule: builtins.str
+    rule: _builtins.str
     """The rule's full name, member/name."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        rule: builtins.str = ...,
-        observed_at_us: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        rule: _builtins.str = ...,
+        observed_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "rule", b"rule", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "rule", b"rule", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___EndRule = EndRule
+Global___EndRule: _TypeAlias = EndRule  # noqa: Y015

@@ -3,445 +3,502 @@
 isort:skip_file
 Storing and reading the samples of private series. See docs/formats/segments.md."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.content_service_pb2
-import twinledger.v1.private_series_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import content_service_pb2 as _content_service_pb2
+from twinledger.v1 import private_series_pb2 as _private_series_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class ReadExcerptRequest(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class ReadExcerptRequest(_message.Message):
     """Asks for the part of a segment that a watch is for."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SEGMENT_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    INDEX_FIELD_NUMBER: builtins.int
-    TWIN_IDS_FIELD_NUMBER: builtins.int
-    PREFIX_FIELD_NUMBER: builtins.int
-    FIRST_TWIN_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    SEGMENT_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    TWIN_IDS_FIELD_NUMBER: _builtins.int
+    PREFIX_FIELD_NUMBER: _builtins.int
+    FIRST_TWIN_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """Its block."""
-    index: builtins.int
+    index: _builtins.int
     """The position of its transaction in that block."""
-    prefix: builtins.str
+    prefix: _builtins.str
     """As in WatchRequest."""
-    first_twin: builtins.int
+    first_twin: _builtins.int
     """The `next_twin` of the previous answer."""
-    @property
-    def segment(self) -> twinledger.v1.private_series_pb2.CommitSegment:
+    @_builtins.property
+    def segment(self) -> _private_series_pb2.CommitSegment:
         """The operation in the watch's notice."""
 
-    @property
-    def twin_ids(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def twin_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """As in WatchRequest."""
 
     def __init__(
         self,
         *,
-        segment: twinledger.v1.private_series_pb2.CommitSegment | None = ...,
-        height: builtins.int = ...,
-        index: builtins.int = ...,
-        twin_ids: collections.abc.Iterable[builtins.str] | None = ...,
-        prefix: builtins.str = ...,
-        first_twin: builtins.int = ...,
+        segment: _private_series_pb2.CommitSegment | None = ...,
+        height: _builtins.int = ...,
+        index: _builtins.int = ...,
+        twin_ids: _abc.Iterable[_builtins.str] | None = ...,
+        prefix: _builtins.str = ...,
+        first_twin: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["segment", b"segment"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["first_twin", b"first_twin", "height", b"height", "index", b"index", "prefix", b"prefix", "segment", b"segment", "twin_ids", b"twin_ids"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["segment", b"segment"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["first_twin", b"first_twin", "height", b"height", "index", b"index", "prefix", b"prefix", "segment", b"segment", "twin_ids", b"twin_ids"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadExcerptRequest = ReadExcerptRequest
+Global___ReadExcerptRequest: _TypeAlias = ReadExcerptRequest  # noqa: Y015
 
-@typing.final
-class Omitted(google.protobuf.message.Message):
+@_typing.final
+class Omitted(_message.Message):
     """A segment, or a part of one, that could hold samples of a series and does not count."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    AUTHOR_FIELD_NUMBER: builtins.int
-    CODE_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    HOURS_FIELD_NUMBER: builtins.int
-    author: builtins.str
+    AUTHOR_FIELD_NUMBER: _builtins.int
+    CODE_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    HOURS_FIELD_NUMBER: _builtins.int
+    author: _builtins.str
     """Its first author, if this node knows it."""
-    code: builtins.str
+    code: _builtins.str
     """The error code. CONTENT_UNAVAILABLE: it is missing. SERIES_ERASED: it has expired."""
-    day: builtins.int
+    day: _builtins.int
     """Its day, counted from 1970."""
-    hours: builtins.int
+    hours: _builtins.int
     """Bit h is set if it could hold the hour h."""
     def __init__(
         self,
         *,
-        author: builtins.str = ...,
-        code: builtins.str = ...,
-        day: builtins.int = ...,
-        hours: builtins.int = ...,
+        author: _builtins.str = ...,
+        code: _builtins.str = ...,
+        day: _builtins.int = ...,
+        hours: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["author", b"author", "code", b"code", "day", b"day", "hours", b"hours"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["author", b"author", "code", b"code", "day", b"day", "hours", b"hours"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Omitted = Omitted
+Global___Omitted: _TypeAlias = Omitted  # noqa: Y015
 
-@typing.final
-class WatchedSeries(google.protobuf.message.Message):
+@_typing.final
+class WatchedSeries(_message.Message):
     """A binding for which a segment has something, or may have."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    SLOT_FIELD_NUMBER: builtins.int
-    OMITTED_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    SLOT_FIELD_NUMBER: _builtins.int
+    OMITTED_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    series: builtins.str
+    series: _builtins.str
     """The series."""
-    slot: builtins.int
+    slot: _builtins.int
     """The binding's key, with the part 0."""
-    @property
-    def omitted(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Omitted]:
+    @_builtins.property
+    def omitted(self) -> _containers.RepeatedCompositeFieldContainer[Global___Omitted]:
         """What does not count."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: builtins.str = ...,
-        slot: builtins.int = ...,
-        omitted: collections.abc.Iterable[global___Omitted] | None = ...,
+        twin_id: _builtins.str = ...,
+        series: _builtins.str = ...,
+        slot: _builtins.int = ...,
+        omitted: _abc.Iterable[Global___Omitted] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["omitted", b"omitted", "series", b"series", "slot", b"slot", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["omitted", b"omitted", "series", b"series", "slot", b"slot", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___WatchedSeries = WatchedSeries
+Global___WatchedSeries: _TypeAlias = WatchedSeries  # noqa: Y015
 
-@typing.final
-class ReadExcerptResponse(google.protobuf.message.Message):
+@_typing.final
+class ReadExcerptResponse(_message.Message):
     """The part of a segment for some twins."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SERIES_FIELD_NUMBER: builtins.int
-    EXCERPT_FIELD_NUMBER: builtins.int
-    COUNTED_FIELD_NUMBER: builtins.int
-    SEALED_NUMBER_FIELD_NUMBER: builtins.int
-    NEXT_TWIN_FIELD_NUMBER: builtins.int
-    sealed_number: builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    EXCERPT_FIELD_NUMBER: _builtins.int
+    COUNTED_FIELD_NUMBER: _builtins.int
+    SEALED_NUMBER_FIELD_NUMBER: _builtins.int
+    NEXT_TWIN_FIELD_NUMBER: _builtins.int
+    sealed_number: _builtins.int
     """The segment's number, if a seal has replaced it. A series' claim has its samples then."""
-    next_twin: builtins.int
+    next_twin: _builtins.int
     """The number of the twin with which the next answer begins; 0 at the end."""
-    @property
-    def series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___WatchedSeries]:
+    @_builtins.property
+    def series(self) -> _containers.RepeatedCompositeFieldContainer[Global___WatchedSeries]:
         """The bindings that the caller may read, ascending."""
 
-    @property
-    def excerpt(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def excerpt(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """An excerpt with their leaves; empty if none counts."""
 
-    @property
-    def counted(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def counted(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The keys of the leaves that count."""
 
     def __init__(
         self,
         *,
-        series: collections.abc.Iterable[global___WatchedSeries] | None = ...,
-        excerpt: collections.abc.Iterable[builtins.bytes] | None = ...,
-        counted: collections.abc.Iterable[builtins.int] | None = ...,
-        sealed_number: builtins.int = ...,
-        next_twin: builtins.int = ...,
+        series: _abc.Iterable[Global___WatchedSeries] | None = ...,
+        excerpt: _abc.Iterable[_builtins.bytes] | None = ...,
+        counted: _abc.Iterable[_builtins.int] | None = ...,
+        sealed_number: _builtins.int = ...,
+        next_twin: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["counted", b"counted", "excerpt", b"excerpt", "next_twin", b"next_twin", "sealed_number", b"sealed_number", "series", b"series"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["counted", b"counted", "excerpt", b"excerpt", "next_twin", b"next_twin", "sealed_number", b"sealed_number", "series", b"series"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadExcerptResponse = ReadExcerptResponse
+Global___ReadExcerptResponse: _TypeAlias = ReadExcerptResponse  # noqa: Y015
 
-@typing.final
-class FindLatestRequest(google.protobuf.message.Message):
+@_typing.final
+class FindLatestRequest(_message.Message):
     """Asks for a twin's latest private samples."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """Wait until this node has executed this height."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        min_height: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["min_height", b"min_height", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["min_height", b"min_height", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FindLatestRequest = FindLatestRequest
+Global___FindLatestRequest: _TypeAlias = FindLatestRequest  # noqa: Y015
 
-@typing.final
-class LatestOfSeries(google.protobuf.message.Message):
+@_typing.final
+class LatestOfSeries(_message.Message):
     """Where the latest sample of a series is."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SERIES_FIELD_NUMBER: builtins.int
-    BINDINGS_FIELD_NUMBER: builtins.int
-    BEFORE_US_FIELD_NUMBER: builtins.int
-    OMITTED_FIELD_NUMBER: builtins.int
-    series: builtins.str
+    SERIES_FIELD_NUMBER: _builtins.int
+    BINDINGS_FIELD_NUMBER: _builtins.int
+    BEFORE_US_FIELD_NUMBER: _builtins.int
+    OMITTED_FIELD_NUMBER: _builtins.int
+    series: _builtins.str
     """The series."""
-    before_us: builtins.int
+    before_us: _builtins.int
     """A full hour from which on they have no sample; microseconds since 1970."""
-    @property
-    def bindings(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def bindings(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The numbers of the bindings that this node may give to the caller."""
 
-    @property
-    def omitted(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Omitted]:
+    @_builtins.property
+    def omitted(self) -> _containers.RepeatedCompositeFieldContainer[Global___Omitted]:
         """What does not count, and could be later than the latest."""
 
     def __init__(
         self,
         *,
-        series: builtins.str = ...,
-        bindings: collections.abc.Iterable[builtins.int] | None = ...,
-        before_us: builtins.int = ...,
-        omitted: collections.abc.Iterable[global___Omitted] | None = ...,
+        series: _builtins.str = ...,
+        bindings: _abc.Iterable[_builtins.int] | None = ...,
+        before_us: _builtins.int = ...,
+        omitted: _abc.Iterable[Global___Omitted] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["before_us", b"before_us", "bindings", b"bindings", "omitted", b"omitted", "series", b"series"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["before_us", b"before_us", "bindings", b"bindings", "omitted", b"omitted", "series", b"series"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___LatestOfSeries = LatestOfSeries
+Global___LatestOfSeries: _TypeAlias = LatestOfSeries  # noqa: Y015
 
-@typing.final
-class SegmentExcerpt(google.protobuf.message.Message):
+@_typing.final
+class SegmentExcerpt(_message.Message):
     """A segment with some of its leaves."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    ENTRY_FIELD_NUMBER: builtins.int
-    EXCERPT_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    ENTRY_FIELD_NUMBER: _builtins.int
+    EXCERPT_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """Its collection."""
-    day: builtins.int
+    day: _builtins.int
     """Its day, counted from 1970."""
-    entry: builtins.bytes
+    entry: _builtins.bytes
     """Its root, hours and details."""
-    @property
-    def excerpt(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def excerpt(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The excerpt."""
 
     def __init__(
         self,
         *,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        entry: builtins.bytes = ...,
-        excerpt: collections.abc.Iterable[builtins.bytes] | None = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        entry: _builtins.bytes = ...,
+        excerpt: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["collection", b"collection", "day", b"day", "entry", b"entry", "excerpt", b"excerpt"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["collection", b"collection", "day", b"day", "entry", b"entry", "excerpt", b"excerpt"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SegmentExcerpt = SegmentExcerpt
+Global___SegmentExcerpt: _TypeAlias = SegmentExcerpt  # noqa: Y015
 
-@typing.final
-class FindLatestResponse(google.protobuf.message.Message):
+@_typing.final
+class FindLatestResponse(_message.Message):
     """A twin's latest private samples."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SERIES_FIELD_NUMBER: builtins.int
-    SEGMENTS_FIELD_NUMBER: builtins.int
-    @property
-    def series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___LatestOfSeries]:
+    SERIES_FIELD_NUMBER: _builtins.int
+    SEGMENTS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def series(self) -> _containers.RepeatedCompositeFieldContainer[Global___LatestOfSeries]:
         """The private series that the twin's access rules show to the caller."""
 
-    @property
-    def segments(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SegmentExcerpt]:
+    @_builtins.property
+    def segments(self) -> _containers.RepeatedCompositeFieldContainer[Global___SegmentExcerpt]:
         """The leaves with their latest samples. A series without one here needs its claim."""
 
     def __init__(
         self,
         *,
-        series: collections.abc.Iterable[global___LatestOfSeries] | None = ...,
-        segments: collections.abc.Iterable[global___SegmentExcerpt] | None = ...,
+        series: _abc.Iterable[Global___LatestOfSeries] | None = ...,
+        segments: _abc.Iterable[Global___SegmentExcerpt] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["segments", b"segments", "series", b"series"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["segments", b"segments", "series", b"series"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FindLatestResponse = FindLatestResponse
+Global___FindLatestResponse: _TypeAlias = FindLatestResponse  # noqa: Y015
 
-@typing.final
-class StagedSegment(google.protobuf.message.Message):
+@_typing.final
+class StagedSegment(_message.Message):
     """A file that no transaction has committed to yet."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SEGMENT_FIELD_NUMBER: builtins.int
-    SEAL_FIELD_NUMBER: builtins.int
-    AUTHOR_FIELD_NUMBER: builtins.int
-    SIZE_FIELD_NUMBER: builtins.int
-    EXPIRES_AT_US_FIELD_NUMBER: builtins.int
-    author: builtins.str
+    SEGMENT_FIELD_NUMBER: _builtins.int
+    SEAL_FIELD_NUMBER: _builtins.int
+    AUTHOR_FIELD_NUMBER: _builtins.int
+    SIZE_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_US_FIELD_NUMBER: _builtins.int
+    author: _builtins.str
     """The first author of that transaction."""
-    size: builtins.int
+    size: _builtins.int
     """The length of the file."""
-    expires_at_us: builtins.int
+    expires_at_us: _builtins.int
     """When that transaction expires at the latest, within a day; microseconds since 1970."""
-    @property
-    def segment(self) -> twinledger.v1.private_series_pb2.CommitSegment:
+    @_builtins.property
+    def segment(self) -> _private_series_pb2.CommitSegment:
         """For a segment."""
 
-    @property
-    def seal(self) -> twinledger.v1.private_series_pb2.SealDay:
+    @_builtins.property
+    def seal(self) -> _private_series_pb2.SealDay:
         """For a seal."""
 
     def __init__(
         self,
         *,
-        segment: twinledger.v1.private_series_pb2.CommitSegment | None = ...,
-        seal: twinledger.v1.private_series_pb2.SealDay | None = ...,
-        author: builtins.str = ...,
-        size: builtins.int = ...,
-        expires_at_us: builtins.int = ...,
+        segment: _private_series_pb2.CommitSegment | None = ...,
+        seal: _private_series_pb2.SealDay | None = ...,
+        author: _builtins.str = ...,
+        size: _builtins.int = ...,
+        expires_at_us: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["operation", b"operation", "seal", b"seal", "segment", b"segment"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["author", b"author", "expires_at_us", b"expires_at_us", "operation", b"operation", "seal", b"seal", "segment", b"segment", "size", b"size"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["operation", b"operation"]) -> typing.Literal["segment", "seal"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["operation", b"operation", "seal", b"seal", "segment", b"segment"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["author", b"author", "expires_at_us", b"expires_at_us", "operation", b"operation", "seal", b"seal", "segment", b"segment", "size", b"size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_operation: _TypeAlias = _typing.Literal["segment", "seal"]  # noqa: Y015
+    _WhichOneofArgType_operation: _TypeAlias = _typing.Literal["operation", b"operation"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_operation) -> _WhichOneofReturnType_operation | None: ...
 
-global___StagedSegment = StagedSegment
+Global___StagedSegment: _TypeAlias = StagedSegment  # noqa: Y015
 
-@typing.final
-class StageSegmentRequest(google.protobuf.message.Message):
+@_typing.final
+class StageSegmentRequest(_message.Message):
     """A part of a file to stage."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    START_FIELD_NUMBER: builtins.int
-    CHUNK_FIELD_NUMBER: builtins.int
-    COPIES_FIELD_NUMBER: builtins.int
-    chunk: builtins.bytes
+    START_FIELD_NUMBER: _builtins.int
+    CHUNK_FIELD_NUMBER: _builtins.int
+    COPIES_FIELD_NUMBER: _builtins.int
+    chunk: _builtins.bytes
     """The next 1 MiB of the file, or its end."""
-    copies: builtins.int
+    copies: _builtins.int
     """With the start: how many holders must have it, this node included. 0: two, or one if there is no other."""
-    @property
-    def start(self) -> global___StagedSegment:
+    @_builtins.property
+    def start(self) -> Global___StagedSegment:
         """What is staged. Its author must be the caller."""
 
     def __init__(
         self,
         *,
-        start: global___StagedSegment | None = ...,
-        chunk: builtins.bytes = ...,
-        copies: builtins.int = ...,
+        start: Global___StagedSegment | None = ...,
+        chunk: _builtins.bytes = ...,
+        copies: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["chunk", b"chunk", "part", b"part", "start", b"start"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["chunk", b"chunk", "copies", b"copies", "part", b"part", "start", b"start"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["part", b"part"]) -> typing.Literal["start", "chunk"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "part", b"part", "start", b"start"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk", "copies", b"copies", "part", b"part", "start", b"start"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_part: _TypeAlias = _typing.Literal["start", "chunk"]  # noqa: Y015
+    _WhichOneofArgType_part: _TypeAlias = _typing.Literal["part", b"part"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_part) -> _WhichOneofReturnType_part | None: ...
 
-global___StageSegmentRequest = StageSegmentRequest
+Global___StageSegmentRequest: _TypeAlias = StageSegmentRequest  # noqa: Y015
 
-@typing.final
-class StageSegmentResponse(google.protobuf.message.Message):
+@_typing.final
+class StageSegmentResponse(_message.Message):
     """The progress of staging: the answer to the start, and after the last chunk every few seconds."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HOLDERS_FIELD_NUMBER: builtins.int
-    @property
-    def holders(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    HOLDERS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def holders(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The members that have all of it on disk."""
 
     def __init__(
         self,
         *,
-        holders: collections.abc.Iterable[builtins.str] | None = ...,
+        holders: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["holders", b"holders"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["holders", b"holders"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___StageSegmentResponse = StageSegmentResponse
+Global___StageSegmentResponse: _TypeAlias = StageSegmentResponse  # noqa: Y015
 
-@typing.final
-class ListSegmentsRequest(google.protobuf.message.Message):
+@_typing.final
+class ListSegmentsRequest(_message.Message):
     """Asks for a page of a day's entries."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    AFTER_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    day: builtins.int
+    day: _builtins.int
     """The day, counted from 1970."""
-    after: builtins.int
+    after: _builtins.int
     """How many entries to skip."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
     def __init__(
         self,
         *,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        after: builtins.int = ...,
-        min_height: builtins.int = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        after: _builtins.int = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after", b"after", "collection", b"collection", "day", b"day", "min_height", b"min_height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "collection", b"collection", "day", b"day", "min_height", b"min_height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListSegmentsRequest = ListSegmentsRequest
+Global___ListSegmentsRequest: _TypeAlias = ListSegmentsRequest  # noqa: Y015
 
-@typing.final
-class ListSegmentsResponse(google.protobuf.message.Message):
+@_typing.final
+class ListSegmentsResponse(_message.Message):
     """A page of a day's entries."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    ENTRIES_FIELD_NUMBER: builtins.int
-    SEAL_FIELD_NUMBER: builtins.int
-    seal: builtins.int
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    SEAL_FIELD_NUMBER: _builtins.int
+    seal: _builtins.int
     """The number of the seal from which this node answers; 0 if there is none. It may no longer have
     that seal's segments.
     """
-    @property
-    def entries(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def entries(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Up to 1,000, in order, each a segment's root, hours and details. None after the last."""
 
     def __init__(
         self,
         *,
-        entries: collections.abc.Iterable[builtins.bytes] | None = ...,
-        seal: builtins.int = ...,
+        entries: _abc.Iterable[_builtins.bytes] | None = ...,
+        seal: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["entries", b"entries", "seal", b"seal"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "seal", b"seal"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListSegmentsResponse = ListSegmentsResponse
+Global___ListSegmentsResponse: _TypeAlias = ListSegmentsResponse  # noqa: Y015
 
-@typing.final
-class ReadSegmentRequest(google.protobuf.message.Message):
+@_typing.final
+class ReadSegmentRequest(_message.Message):
     """Asks for a file."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    NUMBER_FIELD_NUMBER: builtins.int
-    SEAL_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    MIRROR_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    SEAL_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    MIRROR_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    day: builtins.int
+    day: _builtins.int
     """The day, counted from 1970."""
-    number: builtins.int
+    number: _builtins.int
     """The number of the segment or the seal."""
-    seal: builtins.bool
+    seal: _builtins.bool
     """Whether it is a seal."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """As in ListSegmentsRequest."""
-    mirror: builtins.str
+    mirror: _builtins.str
     """The lasting name of the mirror that keeps the samples: up to 64 letters, digits and hyphens. From
     now on the node confirms no erasure in this collection before that mirror has. Empty: the caller
     keeps nothing.
@@ -449,125 +506,149 @@ class ReadSegmentRequest(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        number: builtins.int = ...,
-        seal: builtins.bool = ...,
-        min_height: builtins.int = ...,
-        mirror: builtins.str = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        number: _builtins.int = ...,
+        seal: _builtins.bool = ...,
+        min_height: _builtins.int = ...,
+        mirror: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["collection", b"collection", "day", b"day", "min_height", b"min_height", "mirror", b"mirror", "number", b"number", "seal", b"seal"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["collection", b"collection", "day", b"day", "min_height", b"min_height", "mirror", b"mirror", "number", b"number", "seal", b"seal"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadSegmentRequest = ReadSegmentRequest
+Global___ReadSegmentRequest: _TypeAlias = ReadSegmentRequest  # noqa: Y015
 
-@typing.final
-class ReadSegmentResponse(google.protobuf.message.Message):
+@_typing.final
+class ReadSegmentResponse(_message.Message):
     """A part of a file, without the leaves that the caller's member may no longer hold."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHUNK_FIELD_NUMBER: builtins.int
-    chunk: builtins.bytes
+    CHUNK_FIELD_NUMBER: _builtins.int
+    chunk: _builtins.bytes
     """The next bytes, at most 1 MiB."""
     def __init__(
         self,
         *,
-        chunk: builtins.bytes = ...,
+        chunk: _builtins.bytes = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["chunk", b"chunk"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chunk", b"chunk"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ReadSegmentResponse = ReadSegmentResponse
+Global___ReadSegmentResponse: _TypeAlias = ReadSegmentResponse  # noqa: Y015
 
-@typing.final
-class ConfirmErasuresRequest(google.protobuf.message.Message):
+@_typing.final
+class ConfirmErasuresRequest(_message.Message):
     """A mirror's word for all collections."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MIRROR_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    TIME_US_FIELD_NUMBER: builtins.int
-    RETIRED_FIELD_NUMBER: builtins.int
-    mirror: builtins.str
+    MIRROR_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    TIME_US_FIELD_NUMBER: _builtins.int
+    RETIRED_FIELD_NUMBER: _builtins.int
+    mirror: _builtins.str
     """As in ReadSegmentRequest."""
-    height: builtins.int
+    height: _builtins.int
     """It has nothing of what its member lost up to this height."""
-    time_us: builtins.int
+    time_us: _builtins.int
     """It has nothing of the days that had expired at this time; microseconds since 1970."""
-    retired: builtins.bool
+    retired: _builtins.bool
     """Instead, an admin states that this mirror's files are destroyed, and that it will not come back."""
     def __init__(
         self,
         *,
-        mirror: builtins.str = ...,
-        height: builtins.int = ...,
-        time_us: builtins.int = ...,
-        retired: builtins.bool = ...,
+        mirror: _builtins.str = ...,
+        height: _builtins.int = ...,
+        time_us: _builtins.int = ...,
+        retired: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "mirror", b"mirror", "retired", b"retired", "time_us", b"time_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "mirror", b"mirror", "retired", b"retired", "time_us", b"time_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ConfirmErasuresRequest = ConfirmErasuresRequest
+Global___ConfirmErasuresRequest: _TypeAlias = ConfirmErasuresRequest  # noqa: Y015
 
-@typing.final
-class ConfirmErasuresResponse(google.protobuf.message.Message):
+@_typing.final
+class ConfirmErasuresResponse(_message.Message):
     """The node's answer."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TIME_US_FIELD_NUMBER: builtins.int
-    time_us: builtins.int
+    TIME_US_FIELD_NUMBER: _builtins.int
+    time_us: _builtins.int
     """The time by which this node lets days expire. One wrong clock cannot move it ahead."""
     def __init__(
         self,
         *,
-        time_us: builtins.int = ...,
+        time_us: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["time_us", b"time_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["time_us", b"time_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ConfirmErasuresResponse = ConfirmErasuresResponse
+Global___ConfirmErasuresResponse: _TypeAlias = ConfirmErasuresResponse  # noqa: Y015
 
-@typing.final
-class GetCollectionStatusRequest(google.protobuf.message.Message):
+@_typing.final
+class GetCollectionStatusRequest(_message.Message):
     """Asks how far the holders of a collection are."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTION_FIELD_NUMBER: builtins.int
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The collection's id."""
-    twin_id: builtins.str
+    twin_id: _builtins.str
     """A twin with a series in it that the caller may see. Admins and auditors need none."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """As in ListSegmentsRequest."""
     def __init__(
         self,
         *,
-        collection: builtins.str = ...,
-        twin_id: builtins.str = ...,
-        min_height: builtins.int = ...,
+        collection: _builtins.str = ...,
+        twin_id: _builtins.str = ...,
+        min_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["collection", b"collection", "min_height", b"min_height", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["collection", b"collection", "min_height", b"min_height", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetCollectionStatusRequest = GetCollectionStatusRequest
+Global___GetCollectionStatusRequest: _TypeAlias = GetCollectionStatusRequest  # noqa: Y015
 
-@typing.final
-class GetCollectionStatusResponse(google.protobuf.message.Message):
+@_typing.final
+class GetCollectionStatusResponse(_message.Message):
     """The holders' statements."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HOLDERS_FIELD_NUMBER: builtins.int
-    @property
-    def holders(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.content_service_pb2.HolderAnswer]:
+    HOLDERS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def holders(self) -> _containers.RepeatedCompositeFieldContainer[_content_service_pb2.HolderAnswer]:
         """One for each holder, ordered by name."""
 
     def __init__(
         self,
         *,
-        holders: collections.abc.Iterable[twinledger.v1.content_service_pb2.HolderAnswer] | None = ...,
+        holders: _abc.Iterable[_content_service_pb2.HolderAnswer] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["holders", b"holders"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["holders", b"holders"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetCollectionStatusResponse = GetCollectionStatusResponse
+Global___GetCollectionStatusResponse: _TypeAlias = GetCollectionStatusResponse  # noqa: Y015

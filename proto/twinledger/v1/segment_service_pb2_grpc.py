@@ -6,7 +6,7 @@ import warnings
 from twinledger.v1 import segment_service_pb2 as twinledger_dot_v1_dot_segment__service__pb2
 from twinledger.v1 import write_terms_pb2 as twinledger_dot_v1_dot_write__terms__pb2
 
-GRPC_GENERATED_VERSION = '1.71.2'
+GRPC_GENERATED_VERSION = '1.75.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

@@ -3,279 +3,207 @@
 isort:skip_file
 Storing and reading the samples of private series. See docs/formats/segments.md."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.segment_service_pb2
-import twinledger.v1.write_terms_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import segment_service_pb2 as _segment_service_pb2
+from twinledger.v1 import write_terms_pb2 as _write_terms_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class SegmentServiceStub:
     """Stores and serves segments and seals at their holders. A caller checks whatever it receives against
     the ledger. All of it needs protocol 3.
     """
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    GetWriteTerms: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.write_terms_pb2.GetWriteTermsRequest,
-        twinledger.v1.write_terms_pb2.GetWriteTermsResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> SegmentServiceAsyncStub: ...
+    GetWriteTerms: _grpc.UnaryUnaryMultiCallable[_write_terms_pb2.GetWriteTermsRequest, _write_terms_pb2.GetWriteTermsResponse]
     """The bindings, rights and models of series, also for a writer that may not read them."""
-
-    FindBlindRules: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.write_terms_pb2.FindBlindRulesRequest,
-        twinledger.v1.write_terms_pb2.FindBlindRulesResponse,
-    ]
+    FindBlindRules: _grpc.UnaryUnaryMultiCallable[_write_terms_pb2.FindBlindRulesRequest, _write_terms_pb2.FindBlindRulesResponse]
     """The rules that would read a private series after some operations."""
-
-    FindOpenLegs: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.write_terms_pb2.FindOpenLegsRequest,
-        twinledger.v1.write_terms_pb2.FindOpenLegsResponse,
-    ]
+    FindOpenLegs: _grpc.UnaryUnaryMultiCallable[_write_terms_pb2.FindOpenLegsRequest, _write_terms_pb2.FindOpenLegsResponse]
     """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
     it sends samples into a leg that may be the first.
     """
-
-    FindSegment: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.write_terms_pb2.FindSegmentRequest,
-        twinledger.v1.write_terms_pb2.FindSegmentResponse,
-    ]
+    FindSegment: _grpc.UnaryUnaryMultiCallable[_write_terms_pb2.FindSegmentRequest, _write_terms_pb2.FindSegmentResponse]
     """Whether a transaction has added a segment. Once its block is pruned, only a holder can tell."""
-
-    StageSegment: grpc.StreamStreamMultiCallable[
-        twinledger.v1.segment_service_pb2.StageSegmentRequest,
-        twinledger.v1.segment_service_pb2.StageSegmentResponse,
-    ]
+    StageSegment: _grpc.StreamStreamMultiCallable[_segment_service_pb2.StageSegmentRequest, _segment_service_pb2.StageSegmentResponse]
     """Stores a segment or a seal at this node and another holder, before its transaction is sent. The
     stream ends without an error once enough holders have it on disk.
     """
-
-    ListSegments: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.ListSegmentsRequest,
-        twinledger.v1.segment_service_pb2.ListSegmentsResponse,
-    ]
+    ListSegments: _grpc.UnaryUnaryMultiCallable[_segment_service_pb2.ListSegmentsRequest, _segment_service_pb2.ListSegmentsResponse]
     """Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
     holder's node.
     """
-
-    ReadSegment: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.segment_service_pb2.ReadSegmentRequest,
-        twinledger.v1.segment_service_pb2.ReadSegmentResponse,
-    ]
+    ReadSegment: _grpc.UnaryStreamMultiCallable[_segment_service_pb2.ReadSegmentRequest, _segment_service_pb2.ReadSegmentResponse]
     """Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node."""
-
-    ReadExcerpt: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.ReadExcerptRequest,
-        twinledger.v1.segment_service_pb2.ReadExcerptResponse,
-    ]
+    ReadExcerpt: _grpc.UnaryUnaryMultiCallable[_segment_service_pb2.ReadExcerptRequest, _segment_service_pb2.ReadExcerptResponse]
     """Reads what a segment has for a watch. For readers, at a holder's node."""
-
-    FindLatest: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.FindLatestRequest,
-        twinledger.v1.segment_service_pb2.FindLatestResponse,
-    ]
+    FindLatest: _grpc.UnaryUnaryMultiCallable[_segment_service_pb2.FindLatestRequest, _segment_service_pb2.FindLatestResponse]
     """Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
     OVERLOADED, the next call goes on with the search.
     """
-
-    ConfirmErasures: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.ConfirmErasuresRequest,
-        twinledger.v1.segment_service_pb2.ConfirmErasuresResponse,
-    ]
+    ConfirmErasures: _grpc.UnaryUnaryMultiCallable[_segment_service_pb2.ConfirmErasuresRequest, _segment_service_pb2.ConfirmErasuresResponse]
     """Tells the own member's node how far a mirror has destroyed what was erased or has expired."""
-
-    GetCollectionStatus: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.GetCollectionStatusRequest,
-        twinledger.v1.segment_service_pb2.GetCollectionStatusResponse,
-    ]
+    GetCollectionStatus: _grpc.UnaryUnaryMultiCallable[_segment_service_pb2.GetCollectionStatusRequest, _segment_service_pb2.GetCollectionStatusResponse]
     """The statement of each holder of a collection."""
 
-class SegmentServiceAsyncStub:
+@_typing.type_check_only
+class SegmentServiceAsyncStub(SegmentServiceStub):
     """Stores and serves segments and seals at their holders. A caller checks whatever it receives against
     the ledger. All of it needs protocol 3.
     """
 
-    GetWriteTerms: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.write_terms_pb2.GetWriteTermsRequest,
-        twinledger.v1.write_terms_pb2.GetWriteTermsResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    GetWriteTerms: _aio.UnaryUnaryMultiCallable[_write_terms_pb2.GetWriteTermsRequest, _write_terms_pb2.GetWriteTermsResponse]  # type: ignore[assignment]
     """The bindings, rights and models of series, also for a writer that may not read them."""
-
-    FindBlindRules: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.write_terms_pb2.FindBlindRulesRequest,
-        twinledger.v1.write_terms_pb2.FindBlindRulesResponse,
-    ]
+    FindBlindRules: _aio.UnaryUnaryMultiCallable[_write_terms_pb2.FindBlindRulesRequest, _write_terms_pb2.FindBlindRulesResponse]  # type: ignore[assignment]
     """The rules that would read a private series after some operations."""
-
-    FindOpenLegs: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.write_terms_pb2.FindOpenLegsRequest,
-        twinledger.v1.write_terms_pb2.FindOpenLegsResponse,
-    ]
+    FindOpenLegs: _aio.UnaryUnaryMultiCallable[_write_terms_pb2.FindOpenLegsRequest, _write_terms_pb2.FindOpenLegsResponse]  # type: ignore[assignment]
     """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
     it sends samples into a leg that may be the first.
     """
-
-    FindSegment: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.write_terms_pb2.FindSegmentRequest,
-        twinledger.v1.write_terms_pb2.FindSegmentResponse,
-    ]
+    FindSegment: _aio.UnaryUnaryMultiCallable[_write_terms_pb2.FindSegmentRequest, _write_terms_pb2.FindSegmentResponse]  # type: ignore[assignment]
     """Whether a transaction has added a segment. Once its block is pruned, only a holder can tell."""
-
-    StageSegment: grpc.aio.StreamStreamMultiCallable[
-        twinledger.v1.segment_service_pb2.StageSegmentRequest,
-        twinledger.v1.segment_service_pb2.StageSegmentResponse,
-    ]
+    StageSegment: _aio.StreamStreamMultiCallable[_segment_service_pb2.StageSegmentRequest, _segment_service_pb2.StageSegmentResponse]  # type: ignore[assignment]
     """Stores a segment or a seal at this node and another holder, before its transaction is sent. The
     stream ends without an error once enough holders have it on disk.
     """
-
-    ListSegments: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.ListSegmentsRequest,
-        twinledger.v1.segment_service_pb2.ListSegmentsResponse,
-    ]
+    ListSegments: _aio.UnaryUnaryMultiCallable[_segment_service_pb2.ListSegmentsRequest, _segment_service_pb2.ListSegmentsResponse]  # type: ignore[assignment]
     """Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
     holder's node.
     """
-
-    ReadSegment: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.segment_service_pb2.ReadSegmentRequest,
-        twinledger.v1.segment_service_pb2.ReadSegmentResponse,
-    ]
+    ReadSegment: _aio.UnaryStreamMultiCallable[_segment_service_pb2.ReadSegmentRequest, _segment_service_pb2.ReadSegmentResponse]  # type: ignore[assignment]
     """Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node."""
-
-    ReadExcerpt: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.ReadExcerptRequest,
-        twinledger.v1.segment_service_pb2.ReadExcerptResponse,
-    ]
+    ReadExcerpt: _aio.UnaryUnaryMultiCallable[_segment_service_pb2.ReadExcerptRequest, _segment_service_pb2.ReadExcerptResponse]  # type: ignore[assignment]
     """Reads what a segment has for a watch. For readers, at a holder's node."""
-
-    FindLatest: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.FindLatestRequest,
-        twinledger.v1.segment_service_pb2.FindLatestResponse,
-    ]
+    FindLatest: _aio.UnaryUnaryMultiCallable[_segment_service_pb2.FindLatestRequest, _segment_service_pb2.FindLatestResponse]  # type: ignore[assignment]
     """Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
     OVERLOADED, the next call goes on with the search.
     """
-
-    ConfirmErasures: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.ConfirmErasuresRequest,
-        twinledger.v1.segment_service_pb2.ConfirmErasuresResponse,
-    ]
+    ConfirmErasures: _aio.UnaryUnaryMultiCallable[_segment_service_pb2.ConfirmErasuresRequest, _segment_service_pb2.ConfirmErasuresResponse]  # type: ignore[assignment]
     """Tells the own member's node how far a mirror has destroyed what was erased or has expired."""
-
-    GetCollectionStatus: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.segment_service_pb2.GetCollectionStatusRequest,
-        twinledger.v1.segment_service_pb2.GetCollectionStatusResponse,
-    ]
+    GetCollectionStatus: _aio.UnaryUnaryMultiCallable[_segment_service_pb2.GetCollectionStatusRequest, _segment_service_pb2.GetCollectionStatusResponse]  # type: ignore[assignment]
     """The statement of each holder of a collection."""
 
-class SegmentServiceServicer(metaclass=abc.ABCMeta):
+class SegmentServiceServicer(metaclass=_abc_1.ABCMeta):
     """Stores and serves segments and seals at their holders. A caller checks whatever it receives against
     the ledger. All of it needs protocol 3.
     """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetWriteTerms(
         self,
-        request: twinledger.v1.write_terms_pb2.GetWriteTermsRequest,
+        request: _write_terms_pb2.GetWriteTermsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.write_terms_pb2.GetWriteTermsResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.GetWriteTermsResponse]]:
+    ) -> _typing.Union[_write_terms_pb2.GetWriteTermsResponse, _abc.Awaitable[_write_terms_pb2.GetWriteTermsResponse]]:
         """The bindings, rights and models of series, also for a writer that may not read them."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def FindBlindRules(
         self,
-        request: twinledger.v1.write_terms_pb2.FindBlindRulesRequest,
+        request: _write_terms_pb2.FindBlindRulesRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.write_terms_pb2.FindBlindRulesResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindBlindRulesResponse]]:
+    ) -> _typing.Union[_write_terms_pb2.FindBlindRulesResponse, _abc.Awaitable[_write_terms_pb2.FindBlindRulesResponse]]:
         """The rules that would read a private series after some operations."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def FindOpenLegs(
         self,
-        request: twinledger.v1.write_terms_pb2.FindOpenLegsRequest,
+        request: _write_terms_pb2.FindOpenLegsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.write_terms_pb2.FindOpenLegsResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindOpenLegsResponse]]:
+    ) -> _typing.Union[_write_terms_pb2.FindOpenLegsResponse, _abc.Awaitable[_write_terms_pb2.FindOpenLegsResponse]]:
         """The times that the reader `custodian` would give to the wrong former owner. A writer asks before
         it sends samples into a leg that may be the first.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def FindSegment(
         self,
-        request: twinledger.v1.write_terms_pb2.FindSegmentRequest,
+        request: _write_terms_pb2.FindSegmentRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.write_terms_pb2.FindSegmentResponse, collections.abc.Awaitable[twinledger.v1.write_terms_pb2.FindSegmentResponse]]:
+    ) -> _typing.Union[_write_terms_pb2.FindSegmentResponse, _abc.Awaitable[_write_terms_pb2.FindSegmentResponse]]:
         """Whether a transaction has added a segment. Once its block is pruned, only a holder can tell."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def StageSegment(
         self,
-        request_iterator: _MaybeAsyncIterator[twinledger.v1.segment_service_pb2.StageSegmentRequest],
+        request_iterator: _MaybeAsyncIterator[_segment_service_pb2.StageSegmentRequest],
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.segment_service_pb2.StageSegmentResponse], collections.abc.AsyncIterator[twinledger.v1.segment_service_pb2.StageSegmentResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_segment_service_pb2.StageSegmentResponse], _abc.AsyncIterator[_segment_service_pb2.StageSegmentResponse]]:
         """Stores a segment or a seal at this node and another holder, before its transaction is sent. The
         stream ends without an error once enough holders have it on disk.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListSegments(
         self,
-        request: twinledger.v1.segment_service_pb2.ListSegmentsRequest,
+        request: _segment_service_pb2.ListSegmentsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.segment_service_pb2.ListSegmentsResponse, collections.abc.Awaitable[twinledger.v1.segment_service_pb2.ListSegmentsResponse]]:
+    ) -> _typing.Union[_segment_service_pb2.ListSegmentsResponse, _abc.Awaitable[_segment_service_pb2.ListSegmentsResponse]]:
         """Lists the entries of a day's segments. For admins, auditors and the collection's readers, at a
         holder's node.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ReadSegment(
         self,
-        request: twinledger.v1.segment_service_pb2.ReadSegmentRequest,
+        request: _segment_service_pb2.ReadSegmentRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.segment_service_pb2.ReadSegmentResponse], collections.abc.AsyncIterator[twinledger.v1.segment_service_pb2.ReadSegmentResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_segment_service_pb2.ReadSegmentResponse], _abc.AsyncIterator[_segment_service_pb2.ReadSegmentResponse]]:
         """Reads the whole file of a segment or a seal. For admins and auditors, at their own member's node."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ReadExcerpt(
         self,
-        request: twinledger.v1.segment_service_pb2.ReadExcerptRequest,
+        request: _segment_service_pb2.ReadExcerptRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.segment_service_pb2.ReadExcerptResponse, collections.abc.Awaitable[twinledger.v1.segment_service_pb2.ReadExcerptResponse]]:
+    ) -> _typing.Union[_segment_service_pb2.ReadExcerptResponse, _abc.Awaitable[_segment_service_pb2.ReadExcerptResponse]]:
         """Reads what a segment has for a watch. For readers, at a holder's node."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def FindLatest(
         self,
-        request: twinledger.v1.segment_service_pb2.FindLatestRequest,
+        request: _segment_service_pb2.FindLatestRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.segment_service_pb2.FindLatestResponse, collections.abc.Awaitable[twinledger.v1.segment_service_pb2.FindLatestResponse]]:
+    ) -> _typing.Union[_segment_service_pb2.FindLatestResponse, _abc.Awaitable[_segment_service_pb2.FindLatestResponse]]:
         """Finds the latest sample of each private series of a twin. For readers, at a holder's node. After
         OVERLOADED, the next call goes on with the search.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ConfirmErasures(
         self,
-        request: twinledger.v1.segment_service_pb2.ConfirmErasuresRequest,
+        request: _segment_service_pb2.ConfirmErasuresRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.segment_service_pb2.ConfirmErasuresResponse, collections.abc.Awaitable[twinledger.v1.segment_service_pb2.ConfirmErasuresResponse]]:
+    ) -> _typing.Union[_segment_service_pb2.ConfirmErasuresResponse, _abc.Awaitable[_segment_service_pb2.ConfirmErasuresResponse]]:
         """Tells the own member's node how far a mirror has destroyed what was erased or has expired."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetCollectionStatus(
         self,
-        request: twinledger.v1.segment_service_pb2.GetCollectionStatusRequest,
+        request: _segment_service_pb2.GetCollectionStatusRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.segment_service_pb2.GetCollectionStatusResponse, collections.abc.Awaitable[twinledger.v1.segment_service_pb2.GetCollectionStatusResponse]]:
+    ) -> _typing.Union[_segment_service_pb2.GetCollectionStatusResponse, _abc.Awaitable[_segment_service_pb2.GetCollectionStatusResponse]]:
         """The statement of each holder of a collection."""
 
-def add_SegmentServiceServicer_to_server(servicer: SegmentServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_SegmentServiceServicer_to_server(servicer: SegmentServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -3,82 +3,94 @@
 isort:skip_file
 Telemetry: series of samples of a twin."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.value_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import value_pb2 as _value_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class Record(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class Record(_message.Message):
     """Adds samples to series of a twin. Raises its version by 1."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    BATCHES_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    BATCHES_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When the samples were collected; microseconds since 1970. Absent: not stated."""
-    @property
-    def batches(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Batch]:
+    @_builtins.property
+    def batches(self) -> _containers.RepeatedCompositeFieldContainer[Global___Batch]:
         """The batches, at least one, added in this order. Several may be of one series."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        batches: collections.abc.Iterable[global___Batch] | None = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        batches: _abc.Iterable[Global___Batch] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "batches", b"batches", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "batches", b"batches", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___Record = Record
+Global___Record: _TypeAlias = Record  # noqa: Y015
 
-@typing.final
-class Batch(google.protobuf.message.Message):
+@_typing.final
+class Batch(_message.Message):
     """Samples of one series within one hour of UTC. Exactly one column of values is filled, and it is as
     long as the column of times.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SERIES_FIELD_NUMBER: builtins.int
-    TIMES_US_FIELD_NUMBER: builtins.int
-    DOUBLES_FIELD_NUMBER: builtins.int
-    INTS_FIELD_NUMBER: builtins.int
-    VALUES_FIELD_NUMBER: builtins.int
-    series: builtins.str
+    SERIES_FIELD_NUMBER: _builtins.int
+    TIMES_US_FIELD_NUMBER: _builtins.int
+    DOUBLES_FIELD_NUMBER: _builtins.int
+    INTS_FIELD_NUMBER: _builtins.int
+    VALUES_FIELD_NUMBER: _builtins.int
+    series: _builtins.str
     """The series, named like a property: temperature, or motor/speed."""
-    @property
-    def times_us(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def times_us(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The device's time of each sample; microseconds since 1970. None is less than the one before it."""
 
-    @property
-    def doubles(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.float]:
+    @_builtins.property
+    def doubles(self) -> _containers.RepeatedScalarFieldContainer[_builtins.float]:
         """The values, if they are doubles. From -1e280 to 1e280, so that no sum overflows."""
 
-    @property
-    def ints(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def ints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The values, if they are ints."""
 
-    @property
-    def values(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.value_pb2.Value]:
+    @_builtins.property
+    def values(self) -> _containers.RepeatedCompositeFieldContainer[_value_pb2.Value]:
         """The values, if they are not numbers; at most 1,024 bytes each as canonical values. They are
         counted, but have no minimum, maximum or sum.
         """
@@ -86,141 +98,159 @@ class Batch(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        series: builtins.str = ...,
-        times_us: collections.abc.Iterable[builtins.int] | None = ...,
-        doubles: collections.abc.Iterable[builtins.float] | None = ...,
-        ints: collections.abc.Iterable[builtins.int] | None = ...,
-        values: collections.abc.Iterable[twinledger.v1.value_pb2.Value] | None = ...,
+        series: _builtins.str = ...,
+        times_us: _abc.Iterable[_builtins.int] | None = ...,
+        doubles: _abc.Iterable[_builtins.float] | None = ...,
+        ints: _abc.Iterable[_builtins.int] | None = ...,
+        values: _abc.Iterable[_value_pb2.Value] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["doubles", b"doubles", "ints", b"ints", "series", b"series", "times_us", b"times_us", "values", b"values"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["doubles", b"doubles", "ints", b"ints", "series", b"series", "times_us", b"times_us", "values", b"values"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Batch = Batch
+Global___Batch: _TypeAlias = Batch  # noqa: Y015
 
-@typing.final
-class RecountSamples(google.protobuf.message.Message):
+@_typing.final
+class RecountSamples(_message.Message):
     """Presents the samples of one hour of a series, or a part of them, so that the ledger can compute
     the totals after a correction. It changes no figure and no version. The first author must be
     allowed to read the series, and must not be an auditor.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    HOUR_US_FIELD_NUMBER: builtins.int
-    PRESENTED_FIELD_NUMBER: builtins.int
-    BATCHES_FIELD_NUMBER: builtins.int
-    CHANGES_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    HOUR_US_FIELD_NUMBER: _builtins.int
+    PRESENTED_FIELD_NUMBER: _builtins.int
+    BATCHES_FIELD_NUMBER: _builtins.int
+    CHANGES_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    series: builtins.str
+    series: _builtins.str
     """The series."""
-    hour_us: builtins.int
+    hour_us: _builtins.int
     """The beginning of the hour; microseconds since 1970."""
-    presented: builtins.int
+    presented: _builtins.int
     """How many samples the first author's earlier parts presented. 0: it begins anew."""
-    @property
-    def batches(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Batch]:
+    @_builtins.property
+    def batches(self) -> _containers.RepeatedCompositeFieldContainer[Global___Batch]:
         """The next samples as they are now, in the order of recording. Their `series` is empty."""
 
-    @property
-    def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SampleChange]:
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___SampleChange]:
         """The changes of the correction, the same in every part. None for a neighbouring hour."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: builtins.str = ...,
-        hour_us: builtins.int = ...,
-        presented: builtins.int = ...,
-        batches: collections.abc.Iterable[global___Batch] | None = ...,
-        changes: collections.abc.Iterable[global___SampleChange] | None = ...,
+        twin_id: _builtins.str = ...,
+        series: _builtins.str = ...,
+        hour_us: _builtins.int = ...,
+        presented: _builtins.int = ...,
+        batches: _abc.Iterable[Global___Batch] | None = ...,
+        changes: _abc.Iterable[Global___SampleChange] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["batches", b"batches", "changes", b"changes", "hour_us", b"hour_us", "presented", b"presented", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["batches", b"batches", "changes", b"changes", "hour_us", b"hour_us", "presented", b"presented", "series", b"series", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___RecountSamples = RecountSamples
+Global___RecountSamples: _TypeAlias = RecountSamples  # noqa: Y015
 
-@typing.final
-class CorrectSamples(google.protobuf.message.Message):
+@_typing.final
+class CorrectSamples(_message.Message):
     """Replaces or withdraws samples of one hour of a series, which one of the authors has recounted with
     these changes. If it empties the series' first or last hour, the hour that takes its place must be
     recounted too. Needs correct at telemetry/SERIES. Raises the twin's version by 1.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    REASON_FIELD_NUMBER: builtins.int
-    CHANGES_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    REASON_FIELD_NUMBER: _builtins.int
+    CHANGES_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    expected_version: builtins.int
+    expected_version: _builtins.int
     """Compare-and-set, as in UpdateTwin."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """When it was decided; microseconds since 1970. Absent: not stated."""
-    series: builtins.str
+    series: _builtins.str
     """The series."""
-    reason: builtins.str
+    reason: _builtins.str
     """Why: 1 to 1,000 bytes."""
-    @property
-    def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SampleChange]:
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___SampleChange]:
         """The changes: at least one, all within one hour of UTC."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        expected_version: builtins.int | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        series: builtins.str = ...,
-        reason: builtins.str = ...,
-        changes: collections.abc.Iterable[global___SampleChange] | None = ...,
+        twin_id: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        series: _builtins.str = ...,
+        reason: _builtins.str = ...,
+        changes: _abc.Iterable[Global___SampleChange] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "reason", b"reason", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
-    @typing.overload
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "reason", b"reason", "series", b"series", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___CorrectSamples = CorrectSamples
+Global___CorrectSamples: _TypeAlias = CorrectSamples  # noqa: Y015
 
-@typing.final
-class SampleChange(google.protobuf.message.Message):
+@_typing.final
+class SampleChange(_message.Message):
     """The change of one sample: the first with this time and value that no earlier change has taken."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TIME_US_FIELD_NUMBER: builtins.int
-    OLD_VALUE_FIELD_NUMBER: builtins.int
-    NEW_VALUE_FIELD_NUMBER: builtins.int
-    WITHDRAW_FIELD_NUMBER: builtins.int
-    time_us: builtins.int
+    TIME_US_FIELD_NUMBER: _builtins.int
+    OLD_VALUE_FIELD_NUMBER: _builtins.int
+    NEW_VALUE_FIELD_NUMBER: _builtins.int
+    WITHDRAW_FIELD_NUMBER: _builtins.int
+    time_us: _builtins.int
     """The sample's time; microseconds since 1970."""
-    withdraw: builtins.bool
+    withdraw: _builtins.bool
     """It no longer counts. The flag must be true."""
-    @property
-    def old_value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def old_value(self) -> _value_pb2.Value:
         """Its value until now."""
 
-    @property
-    def new_value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def new_value(self) -> _value_pb2.Value:
         """It gets this other value."""
 
     def __init__(
         self,
         *,
-        time_us: builtins.int = ...,
-        old_value: twinledger.v1.value_pb2.Value | None = ...,
-        new_value: twinledger.v1.value_pb2.Value | None = ...,
-        withdraw: builtins.bool = ...,
+        time_us: _builtins.int = ...,
+        old_value: _value_pb2.Value | None = ...,
+        new_value: _value_pb2.Value | None = ...,
+        withdraw: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["change", b"change", "new_value", b"new_value", "old_value", b"old_value", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["change", b"change", "new_value", b"new_value", "old_value", b"old_value", "time_us", b"time_us", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["new_value", "withdraw"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["change", b"change", "new_value", b"new_value", "old_value", b"old_value", "withdraw", b"withdraw"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["change", b"change", "new_value", b"new_value", "old_value", b"old_value", "time_us", b"time_us", "withdraw", b"withdraw"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_change: _TypeAlias = _typing.Literal["new_value", "withdraw"]  # noqa: Y015
+    _WhichOneofArgType_change: _TypeAlias = _typing.Literal["change", b"change"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_change) -> _WhichOneofReturnType_change | None: ...
 
-global___SampleChange = SampleChange
+Global___SampleChange: _TypeAlias = SampleChange  # noqa: Y015

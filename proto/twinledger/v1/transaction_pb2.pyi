@@ -3,97 +3,111 @@
 isort:skip_file
 Transactions: signed bytes that are sent and hashed unchanged."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import twinledger.v1.operation_pb2
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from twinledger.v1 import operation_pb2 as _operation_pb2
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class TransactionBody(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class TransactionBody(_message.Message):
     """The signed part. The transaction id is SHA-256("twinledger/v1/transaction\\0" + these bytes); each
     author signs "twinledger/v1/sign-transaction\\0" + these bytes. Nobody re-encodes them.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    CHAIN_ID_FIELD_NUMBER: builtins.int
-    AUTHORS_FIELD_NUMBER: builtins.int
-    EXPIRES_AT_US_FIELD_NUMBER: builtins.int
-    SALT_FIELD_NUMBER: builtins.int
-    OPERATIONS_FIELD_NUMBER: builtins.int
-    chain_id: builtins.bytes
+    CHAIN_ID_FIELD_NUMBER: _builtins.int
+    AUTHORS_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_US_FIELD_NUMBER: _builtins.int
+    SALT_FIELD_NUMBER: _builtins.int
+    OPERATIONS_FIELD_NUMBER: _builtins.int
+    chain_id: _builtins.bytes
     """The chain this is meant for: the 32 bytes of the genesis hash."""
-    expires_at_us: builtins.int
+    expires_at_us: _builtins.int
     """The last block time at which this may be executed; microseconds since 1970."""
-    salt: builtins.bytes
+    salt: _builtins.bytes
     """16 random bytes. They make the id unique and salt the property leaves that this transaction writes.
     If the first four are "PUB!" instead, the authors declare it public: nodes then admit a value for
     an erased private path, and samples under the name of a private property.
     """
-    @property
-    def authors(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Author]:
+    @_builtins.property
+    def authors(self) -> _containers.RepeatedCompositeFieldContainer[Global___Author]:
         """The signers: at least one, no identity twice. The first author's member owns new twins."""
 
-    @property
-    def operations(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.operation_pb2.Operation]:
+    @_builtins.property
+    def operations(self) -> _containers.RepeatedCompositeFieldContainer[_operation_pb2.Operation]:
         """The operations, executed in order; all take effect or none."""
 
     def __init__(
         self,
         *,
-        chain_id: builtins.bytes = ...,
-        authors: collections.abc.Iterable[global___Author] | None = ...,
-        expires_at_us: builtins.int = ...,
-        salt: builtins.bytes = ...,
-        operations: collections.abc.Iterable[twinledger.v1.operation_pb2.Operation] | None = ...,
+        chain_id: _builtins.bytes = ...,
+        authors: _abc.Iterable[Global___Author] | None = ...,
+        expires_at_us: _builtins.int = ...,
+        salt: _builtins.bytes = ...,
+        operations: _abc.Iterable[_operation_pb2.Operation] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["authors", b"authors", "chain_id", b"chain_id", "expires_at_us", b"expires_at_us", "operations", b"operations", "salt", b"salt"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["authors", b"authors", "chain_id", b"chain_id", "expires_at_us", b"expires_at_us", "operations", b"operations", "salt", b"salt"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TransactionBody = TransactionBody
+Global___TransactionBody: _TypeAlias = TransactionBody  # noqa: Y015
 
-@typing.final
-class Author(google.protobuf.message.Message):
+@_typing.final
+class Author(_message.Message):
     """An identity that signs the transaction."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IDENTITY_FIELD_NUMBER: builtins.int
-    PUBLIC_KEY_FIELD_NUMBER: builtins.int
-    SUITE_FIELD_NUMBER: builtins.int
-    identity: builtins.str
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    PUBLIC_KEY_FIELD_NUMBER: _builtins.int
+    SUITE_FIELD_NUMBER: _builtins.int
+    identity: _builtins.str
     """The identity's full name, member/name."""
-    public_key: builtins.bytes
+    public_key: _builtins.bytes
     """The Ed25519 public key that signs, 32 bytes: it must be the identity's registered key."""
-    suite: builtins.int
+    suite: _builtins.int
     """The suite of the key. 1: Ed25519 exactly as libsodium verifies it. Others are refused."""
     def __init__(
         self,
         *,
-        identity: builtins.str = ...,
-        public_key: builtins.bytes = ...,
-        suite: builtins.int = ...,
+        identity: _builtins.str = ...,
+        public_key: _builtins.bytes = ...,
+        suite: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["identity", b"identity", "public_key", b"public_key", "suite", b"suite"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["identity", b"identity", "public_key", b"public_key", "suite", b"suite"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Author = Author
+Global___Author: _TypeAlias = Author  # noqa: Y015
 
-@typing.final
-class SignedTransaction(google.protobuf.message.Message):
+@_typing.final
+class SignedTransaction(_message.Message):
     """A transaction as it is sent and as it is stored in a block."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    BODY_FIELD_NUMBER: builtins.int
-    SIGNATURES_FIELD_NUMBER: builtins.int
-    body: builtins.bytes
+    BODY_FIELD_NUMBER: _builtins.int
+    SIGNATURES_FIELD_NUMBER: _builtins.int
+    body: _builtins.bytes
     """A serialized TransactionBody."""
-    @property
-    def signatures(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    @_builtins.property
+    def signatures(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """One signature for each author, in the authors' order, no more and no fewer: 64 bytes, or the
         signature of a group with this transaction's path in it (docs/formats, "Transaction").
         """
@@ -101,9 +115,13 @@ class SignedTransaction(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        body: builtins.bytes = ...,
-        signatures: collections.abc.Iterable[builtins.bytes] | None = ...,
+        body: _builtins.bytes = ...,
+        signatures: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["body", b"body", "signatures", b"signatures"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["body", b"body", "signatures", b"signatures"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SignedTransaction = SignedTransaction
+Global___SignedTransaction: _TypeAlias = SignedTransaction  # noqa: Y015

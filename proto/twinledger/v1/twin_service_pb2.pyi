@@ -3,31 +3,31 @@
 isort:skip_file
 Reading twins."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.internal.enum_type_wrapper
-import google.protobuf.message
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from twinledger.v1 import access_pb2 as _access_pb2
+from twinledger.v1 import operation_pb2 as _operation_pb2
+from twinledger.v1 import value_pb2 as _value_pb2
+import builtins as _builtins
 import sys
-import twinledger.v1.access_pb2
-import twinledger.v1.operation_pb2
-import twinledger.v1.value_pb2
-import typing
+import typing as _typing
 
-if sys.version_info >= (3, 10):
-    import typing as typing_extensions
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
 else:
-    import typing_extensions
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+DESCRIPTOR: _descriptor.FileDescriptor
 
 class _Direction:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _DirectionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Direction.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _DirectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Direction.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     DIRECTION_UNSPECIFIED: _Direction.ValueType  # 0
     """Refused."""
     DIRECTION_DOWNSTREAM: _Direction.ValueType  # 1
@@ -44,14 +44,14 @@ DIRECTION_DOWNSTREAM: Direction.ValueType  # 1
 """From source to target."""
 DIRECTION_UPSTREAM: Direction.ValueType  # 2
 """From target to source."""
-global___Direction = Direction
+Global___Direction: _TypeAlias = Direction  # noqa: Y015
 
 class _Ground:
-    ValueType = typing.NewType("ValueType", builtins.int)
-    V: typing_extensions.TypeAlias = ValueType
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
 
-class _GroundEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeWrapper[_Ground.ValueType], builtins.type):
-    DESCRIPTOR: google.protobuf.descriptor.EnumDescriptor
+class _GroundEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Ground.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
     GROUND_UNSPECIFIED: _Ground.ValueType  # 0
     """Never sent."""
     GROUND_OWNER_ADMIN: _Ground.ValueType  # 1
@@ -80,842 +80,918 @@ GROUND_DEFAULT: Ground.ValueType  # 4
 """A default rule."""
 GROUND_CLOSED: Ground.ValueType  # 5
 """No rule grants it."""
-global___Ground = Ground
+Global___Ground: _TypeAlias = Ground  # noqa: Y015
 
-@typing.final
-class Cursor(google.protobuf.message.Message):
+@_typing.final
+class Cursor(_message.Message):
     """A position in the chain: after the operations of transaction `index` in block `height`."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    INDEX_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The block."""
-    index: builtins.int
+    index: _builtins.int
     """The transaction's position in the block, from 0."""
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
-        index: builtins.int = ...,
+        height: _builtins.int = ...,
+        index: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "index", b"index"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "index", b"index"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Cursor = Cursor
+Global___Cursor: _TypeAlias = Cursor  # noqa: Y015
 
-@typing.final
-class Origin(google.protobuf.message.Message):
+@_typing.final
+class Origin(_message.Message):
     """Where a value came from: two clocks, the device's and the ledger's."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TRANSACTION_ID_FIELD_NUMBER: builtins.int
-    AUTHORS_FIELD_NUMBER: builtins.int
-    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
-    BLOCK_TIME_US_FIELD_NUMBER: builtins.int
-    CURSOR_FIELD_NUMBER: builtins.int
-    transaction_id: builtins.bytes
+    TRANSACTION_ID_FIELD_NUMBER: _builtins.int
+    AUTHORS_FIELD_NUMBER: _builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: _builtins.int
+    BLOCK_TIME_US_FIELD_NUMBER: _builtins.int
+    CURSOR_FIELD_NUMBER: _builtins.int
+    transaction_id: _builtins.bytes
     """The transaction that wrote it, 32 bytes."""
-    observed_at_us: builtins.int
+    observed_at_us: _builtins.int
     """The device's time; microseconds since 1970. Absent: not stated."""
-    block_time_us: builtins.int
+    block_time_us: _builtins.int
     """The block's time; microseconds since 1970."""
-    @property
-    def authors(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def authors(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The signers of that transaction, member/name each, in order."""
 
-    @property
-    def cursor(self) -> global___Cursor:
+    @_builtins.property
+    def cursor(self) -> Global___Cursor:
         """The transaction's position in the chain."""
 
     def __init__(
         self,
         *,
-        transaction_id: builtins.bytes = ...,
-        authors: collections.abc.Iterable[builtins.str] | None = ...,
-        observed_at_us: builtins.int | None = ...,
-        block_time_us: builtins.int = ...,
-        cursor: global___Cursor | None = ...,
+        transaction_id: _builtins.bytes = ...,
+        authors: _abc.Iterable[_builtins.str] | None = ...,
+        observed_at_us: _builtins.int | None = ...,
+        block_time_us: _builtins.int = ...,
+        cursor: Global___Cursor | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "cursor", b"cursor", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "authors", b"authors", "block_time_us", b"block_time_us", "cursor", b"cursor", "observed_at_us", b"observed_at_us", "transaction_id", b"transaction_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "cursor", b"cursor", "observed_at_us", b"observed_at_us"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us", "authors", b"authors", "block_time_us", b"block_time_us", "cursor", b"cursor", "observed_at_us", b"observed_at_us", "transaction_id", b"transaction_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__observed_at_us: _TypeAlias = _typing.Literal["observed_at_us"]  # noqa: Y015
+    _WhichOneofArgType__observed_at_us: _TypeAlias = _typing.Literal["_observed_at_us", b"_observed_at_us"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__observed_at_us) -> _WhichOneofReturnType__observed_at_us | None: ...
 
-global___Origin = Origin
+Global___Origin: _TypeAlias = Origin  # noqa: Y015
 
-@typing.final
-class Property(google.protobuf.message.Message):
+@_typing.final
+class Property(_message.Message):
     """One property of a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PATH_FIELD_NUMBER: builtins.int
-    SECTION_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    ORIGIN_FIELD_NUMBER: builtins.int
-    path: builtins.str
+    PATH_FIELD_NUMBER: _builtins.int
+    SECTION_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
+    path: _builtins.str
     """Its path."""
-    section: twinledger.v1.operation_pb2.Section.ValueType
+    section: _operation_pb2.Section.ValueType
     """Reported or desired."""
-    @property
-    def value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def value(self) -> _value_pb2.Value:
         """Its value."""
 
-    @property
-    def origin(self) -> global___Origin:
+    @_builtins.property
+    def origin(self) -> Global___Origin:
         """Where the value came from."""
 
     def __init__(
         self,
         *,
-        path: builtins.str = ...,
-        section: twinledger.v1.operation_pb2.Section.ValueType = ...,
-        value: twinledger.v1.value_pb2.Value | None = ...,
-        origin: global___Origin | None = ...,
+        path: _builtins.str = ...,
+        section: _operation_pb2.Section.ValueType = ...,
+        value: _value_pb2.Value | None = ...,
+        origin: Global___Origin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["origin", b"origin", "value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["origin", b"origin", "path", b"path", "section", b"section", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["origin", b"origin", "value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["origin", b"origin", "path", b"path", "section", b"section", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Property = Property
+Global___Property: _TypeAlias = Property  # noqa: Y015
 
-@typing.final
-class Relationship(google.protobuf.message.Message):
+@_typing.final
+class Relationship(_message.Message):
     """One outgoing relationship."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    TARGET_ID_FIELD_NUMBER: builtins.int
-    ORIGIN_FIELD_NUMBER: builtins.int
-    PROPERTIES_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    TARGET_ID_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
+    PROPERTIES_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Its name."""
-    target_id: builtins.str
+    target_id: _builtins.str
     """The twin it points to."""
-    @property
-    def origin(self) -> global___Origin:
+    @_builtins.property
+    def origin(self) -> Global___Origin:
         """Where it came from."""
 
-    @property
-    def properties(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def properties(self) -> _value_pb2.Value:
         """Its properties, as a map. Absent: none."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        target_id: builtins.str = ...,
-        origin: global___Origin | None = ...,
-        properties: twinledger.v1.value_pb2.Value | None = ...,
+        name: _builtins.str = ...,
+        target_id: _builtins.str = ...,
+        origin: Global___Origin | None = ...,
+        properties: _value_pb2.Value | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["origin", b"origin", "properties", b"properties"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["name", b"name", "origin", b"origin", "properties", b"properties", "target_id", b"target_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["origin", b"origin", "properties", b"properties"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "origin", b"origin", "properties", b"properties", "target_id", b"target_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Relationship = Relationship
+Global___Relationship: _TypeAlias = Relationship  # noqa: Y015
 
-@typing.final
-class Series(google.protobuf.message.Message):
+@_typing.final
+class Series(_message.Message):
     """One series of samples."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NAME_FIELD_NUMBER: builtins.int
-    COUNT_FIELD_NUMBER: builtins.int
-    EARLIEST_US_FIELD_NUMBER: builtins.int
-    LATEST_US_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    ORIGIN_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    EARLIEST_US_FIELD_NUMBER: _builtins.int
+    LATEST_US_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Its name."""
-    count: builtins.int
+    count: _builtins.int
     """The number of its samples."""
-    earliest_us: builtins.int
+    earliest_us: _builtins.int
     """The least time of a sample; microseconds since 1970."""
-    latest_us: builtins.int
+    latest_us: _builtins.int
     """The greatest time of a sample; microseconds since 1970."""
-    @property
-    def value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def value(self) -> _value_pb2.Value:
         """The value at that time."""
 
-    @property
-    def origin(self) -> global___Origin:
+    @_builtins.property
+    def origin(self) -> Global___Origin:
         """The last write to the series."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        count: builtins.int = ...,
-        earliest_us: builtins.int = ...,
-        latest_us: builtins.int = ...,
-        value: twinledger.v1.value_pb2.Value | None = ...,
-        origin: global___Origin | None = ...,
+        name: _builtins.str = ...,
+        count: _builtins.int = ...,
+        earliest_us: _builtins.int = ...,
+        latest_us: _builtins.int = ...,
+        value: _value_pb2.Value | None = ...,
+        origin: Global___Origin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["origin", b"origin", "value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["count", b"count", "earliest_us", b"earliest_us", "latest_us", b"latest_us", "name", b"name", "origin", b"origin", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["origin", b"origin", "value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["count", b"count", "earliest_us", b"earliest_us", "latest_us", b"latest_us", "name", b"name", "origin", b"origin", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Series = Series
+Global___Series: _TypeAlias = Series  # noqa: Y015
 
-@typing.final
-class Command(google.protobuf.message.Message):
+@_typing.final
+class Command(_message.Message):
     """A request to a twin's devices. It is open while it has no answer, block time is before its
     deadline, and the twin is not retired.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NUMBER_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    SENDER_FIELD_NUMBER: builtins.int
-    DEADLINE_US_FIELD_NUMBER: builtins.int
-    DEVICE_FIELD_NUMBER: builtins.int
-    ANSWERED_FIELD_NUMBER: builtins.int
-    RESULT_FIELD_NUMBER: builtins.int
-    ERROR_FIELD_NUMBER: builtins.int
-    ORIGIN_FIELD_NUMBER: builtins.int
-    number: builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    SENDER_FIELD_NUMBER: _builtins.int
+    DEADLINE_US_FIELD_NUMBER: _builtins.int
+    DEVICE_FIELD_NUMBER: _builtins.int
+    ANSWERED_FIELD_NUMBER: _builtins.int
+    RESULT_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
+    number: _builtins.int
     """The version that the request gave the twin."""
-    name: builtins.str
+    name: _builtins.str
     """What is asked for."""
-    sender: builtins.str
+    sender: _builtins.str
     """The first author of the request."""
-    deadline_us: builtins.int
+    deadline_us: _builtins.int
     """The first block time at which an answer is too late; microseconds since 1970."""
-    device: builtins.str
+    device: _builtins.str
     """The one device that may answer; empty if any may."""
-    answered: builtins.bool
+    answered: _builtins.bool
     """Whether it has an answer."""
-    error: builtins.str
+    error: _builtins.str
     """Why the device failed; empty unless it answered so."""
-    @property
-    def value(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def value(self) -> _value_pb2.Value:
         """The request's value; null if it has none."""
 
-    @property
-    def result(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def result(self) -> _value_pb2.Value:
         """The answer's value; null if there is none."""
 
-    @property
-    def origin(self) -> global___Origin:
+    @_builtins.property
+    def origin(self) -> Global___Origin:
         """That of the answer, or of the request while there is no answer."""
 
     def __init__(
         self,
         *,
-        number: builtins.int = ...,
-        name: builtins.str = ...,
-        value: twinledger.v1.value_pb2.Value | None = ...,
-        sender: builtins.str = ...,
-        deadline_us: builtins.int = ...,
-        device: builtins.str = ...,
-        answered: builtins.bool = ...,
-        result: twinledger.v1.value_pb2.Value | None = ...,
-        error: builtins.str = ...,
-        origin: global___Origin | None = ...,
+        number: _builtins.int = ...,
+        name: _builtins.str = ...,
+        value: _value_pb2.Value | None = ...,
+        sender: _builtins.str = ...,
+        deadline_us: _builtins.int = ...,
+        device: _builtins.str = ...,
+        answered: _builtins.bool = ...,
+        result: _value_pb2.Value | None = ...,
+        error: _builtins.str = ...,
+        origin: Global___Origin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["origin", b"origin", "result", b"result", "value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["answered", b"answered", "deadline_us", b"deadline_us", "device", b"device", "error", b"error", "name", b"name", "number", b"number", "origin", b"origin", "result", b"result", "sender", b"sender", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["origin", b"origin", "result", b"result", "value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["answered", b"answered", "deadline_us", b"deadline_us", "device", b"device", "error", b"error", "name", b"name", "number", b"number", "origin", b"origin", "result", b"result", "sender", b"sender", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Command = Command
+Global___Command: _TypeAlias = Command  # noqa: Y015
 
-@typing.final
-class ContentRecord(google.protobuf.message.Message):
+@_typing.final
+class ContentRecord(_message.Message):
     """The ledger's record of a private property or a file. Its bytes are with its holders."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PATH_FIELD_NUMBER: builtins.int
-    NUMBER_FIELD_NUMBER: builtins.int
-    COMMITMENT_FIELD_NUMBER: builtins.int
-    ORIGIN_FIELD_NUMBER: builtins.int
-    READERS_FIELD_NUMBER: builtins.int
-    PROVIDER_FIELD_NUMBER: builtins.int
-    HOLDERS_FIELD_NUMBER: builtins.int
-    ERASED_THROUGH_FIELD_NUMBER: builtins.int
-    ERASURE_FIELD_NUMBER: builtins.int
-    path: builtins.str
+    PATH_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    COMMITMENT_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
+    READERS_FIELD_NUMBER: _builtins.int
+    PROVIDER_FIELD_NUMBER: _builtins.int
+    HOLDERS_FIELD_NUMBER: _builtins.int
+    ERASED_THROUGH_FIELD_NUMBER: _builtins.int
+    ERASURE_FIELD_NUMBER: _builtins.int
+    path: _builtins.str
     """reported/PATH, desired/PATH or file/PATH."""
-    number: builtins.int
+    number: _builtins.int
     """The version that the newest PutContent gave the twin."""
-    commitment: builtins.bytes
+    commitment: _builtins.bytes
     """The commitment of that version, 32 bytes."""
-    provider: builtins.str
+    provider: _builtins.str
     """The member that first put it, or first put it again after an erasure."""
-    erased_through: builtins.int
+    erased_through: _builtins.int
     """The version that the last erasure gave the twin; 0 if there was none. Lower numbers are erased."""
-    @property
-    def origin(self) -> global___Origin:
+    @_builtins.property
+    def origin(self) -> Global___Origin:
         """Where that version came from."""
 
-    @property
-    def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def readers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The subjects that may read it, ascending. None once it is erased."""
 
-    @property
-    def holders(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ContentHolder]:
+    @_builtins.property
+    def holders(self) -> _containers.RepeatedCompositeFieldContainer[Global___ContentHolder]:
         """The members that hold or held it, ordered by name."""
 
-    @property
-    def erasure(self) -> global___Origin:
+    @_builtins.property
+    def erasure(self) -> Global___Origin:
         """Where the last erasure came from; absent if there was none."""
 
     def __init__(
         self,
         *,
-        path: builtins.str = ...,
-        number: builtins.int = ...,
-        commitment: builtins.bytes = ...,
-        origin: global___Origin | None = ...,
-        readers: collections.abc.Iterable[builtins.str] | None = ...,
-        provider: builtins.str = ...,
-        holders: collections.abc.Iterable[global___ContentHolder] | None = ...,
-        erased_through: builtins.int = ...,
-        erasure: global___Origin | None = ...,
+        path: _builtins.str = ...,
+        number: _builtins.int = ...,
+        commitment: _builtins.bytes = ...,
+        origin: Global___Origin | None = ...,
+        readers: _abc.Iterable[_builtins.str] | None = ...,
+        provider: _builtins.str = ...,
+        holders: _abc.Iterable[Global___ContentHolder] | None = ...,
+        erased_through: _builtins.int = ...,
+        erasure: Global___Origin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["erasure", b"erasure", "origin", b"origin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["commitment", b"commitment", "erased_through", b"erased_through", "erasure", b"erasure", "holders", b"holders", "number", b"number", "origin", b"origin", "path", b"path", "provider", b"provider", "readers", b"readers"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["erasure", b"erasure", "origin", b"origin"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["commitment", b"commitment", "erased_through", b"erased_through", "erasure", b"erasure", "holders", b"holders", "number", b"number", "origin", b"origin", "path", b"path", "provider", b"provider", "readers", b"readers"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ContentRecord = ContentRecord
+Global___ContentRecord: _TypeAlias = ContentRecord  # noqa: Y015
 
-@typing.final
-class ContentHolder(google.protobuf.message.Message):
+@_typing.final
+class ContentHolder(_message.Message):
     """A member that holds or held content."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBER_FIELD_NUMBER: builtins.int
-    SINCE_FIELD_NUMBER: builtins.int
-    ASKED_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    MEMBER_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    ASKED_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """The member."""
-    since: builtins.int
+    since: _builtins.int
     """The lowest number that it may hold; 0 if it may hold none."""
-    asked: builtins.int
+    asked: _builtins.int
     """The twin's version when it was last asked to destroy its copies; 0 if it never was."""
     def __init__(
         self,
         *,
-        member: builtins.str = ...,
-        since: builtins.int = ...,
-        asked: builtins.int = ...,
+        member: _builtins.str = ...,
+        since: _builtins.int = ...,
+        asked: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["asked", b"asked", "member", b"member", "since", b"since"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["asked", b"asked", "member", b"member", "since", b"since"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ContentHolder = ContentHolder
+Global___ContentHolder: _TypeAlias = ContentHolder  # noqa: Y015
 
-@typing.final
-class Twin(google.protobuf.message.Message):
+@_typing.final
+class Twin(_message.Message):
     """A twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    MODEL_FIELD_NUMBER: builtins.int
-    OWNER_FIELD_NUMBER: builtins.int
-    VERSION_FIELD_NUMBER: builtins.int
-    HISTORY_HEAD_FIELD_NUMBER: builtins.int
-    RETIRED_FIELD_NUMBER: builtins.int
-    SUCCESSOR_ID_FIELD_NUMBER: builtins.int
-    PROPERTIES_FIELD_NUMBER: builtins.int
-    RELATIONSHIPS_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    COMMANDS_FIELD_NUMBER: builtins.int
-    CONTENTS_FIELD_NUMBER: builtins.int
-    PRIVATE_SERIES_FIELD_NUMBER: builtins.int
-    PARTIAL_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    OWNER_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    HISTORY_HEAD_FIELD_NUMBER: _builtins.int
+    RETIRED_FIELD_NUMBER: _builtins.int
+    SUCCESSOR_ID_FIELD_NUMBER: _builtins.int
+    PROPERTIES_FIELD_NUMBER: _builtins.int
+    RELATIONSHIPS_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    COMMANDS_FIELD_NUMBER: _builtins.int
+    CONTENTS_FIELD_NUMBER: _builtins.int
+    PRIVATE_SERIES_FIELD_NUMBER: _builtins.int
+    PARTIAL_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """Its id."""
-    model: builtins.str
+    model: _builtins.str
     """Its model: the kind of thing that it is."""
-    owner: builtins.str
+    owner: _builtins.str
     """The member that owns it."""
-    version: builtins.int
+    version: _builtins.int
     """How many updates it has had; 1 after its creation."""
-    history_head: builtins.bytes
+    history_head: _builtins.bytes
     """The hash chain over all its updates, 32 bytes."""
-    retired: builtins.bool
+    retired: _builtins.bool
     """True when its life has ended."""
-    successor_id: builtins.str
+    successor_id: _builtins.str
     """The twin that replaced it; empty when none."""
-    partial: builtins.bool
+    partial: _builtins.bool
     """True when it has parts that the caller may not read."""
-    @property
-    def properties(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Property]:
+    @_builtins.property
+    def properties(self) -> _containers.RepeatedCompositeFieldContainer[Global___Property]:
         """Its properties, ordered by section and path."""
 
-    @property
-    def relationships(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Relationship]:
+    @_builtins.property
+    def relationships(self) -> _containers.RepeatedCompositeFieldContainer[Global___Relationship]:
         """Its outgoing relationships, ordered by name and target."""
 
-    @property
-    def series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Series]:
+    @_builtins.property
+    def series(self) -> _containers.RepeatedCompositeFieldContainer[Global___Series]:
         """Its series, ordered by name."""
 
-    @property
-    def commands(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Command]:
+    @_builtins.property
+    def commands(self) -> _containers.RepeatedCompositeFieldContainer[Global___Command]:
         """Its newest requests, ordered by number."""
 
-    @property
-    def contents(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ContentRecord]:
+    @_builtins.property
+    def contents(self) -> _containers.RepeatedCompositeFieldContainer[Global___ContentRecord]:
         """Its private properties and files, erased ones included, ordered by path."""
 
-    @property
-    def private_series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PrivateSeriesRecord]:
+    @_builtins.property
+    def private_series(self) -> _containers.RepeatedCompositeFieldContainer[Global___PrivateSeriesRecord]:
         """Protocol 3. Its private series, erased ones included, ordered by name."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        model: builtins.str = ...,
-        owner: builtins.str = ...,
-        version: builtins.int = ...,
-        history_head: builtins.bytes = ...,
-        retired: builtins.bool = ...,
-        successor_id: builtins.str = ...,
-        properties: collections.abc.Iterable[global___Property] | None = ...,
-        relationships: collections.abc.Iterable[global___Relationship] | None = ...,
-        series: collections.abc.Iterable[global___Series] | None = ...,
-        commands: collections.abc.Iterable[global___Command] | None = ...,
-        contents: collections.abc.Iterable[global___ContentRecord] | None = ...,
-        private_series: collections.abc.Iterable[global___PrivateSeriesRecord] | None = ...,
-        partial: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        model: _builtins.str = ...,
+        owner: _builtins.str = ...,
+        version: _builtins.int = ...,
+        history_head: _builtins.bytes = ...,
+        retired: _builtins.bool = ...,
+        successor_id: _builtins.str = ...,
+        properties: _abc.Iterable[Global___Property] | None = ...,
+        relationships: _abc.Iterable[Global___Relationship] | None = ...,
+        series: _abc.Iterable[Global___Series] | None = ...,
+        commands: _abc.Iterable[Global___Command] | None = ...,
+        contents: _abc.Iterable[Global___ContentRecord] | None = ...,
+        private_series: _abc.Iterable[Global___PrivateSeriesRecord] | None = ...,
+        partial: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["commands", b"commands", "contents", b"contents", "history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "private_series", b"private_series", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["commands", b"commands", "contents", b"contents", "history_head", b"history_head", "model", b"model", "owner", b"owner", "partial", b"partial", "private_series", b"private_series", "properties", b"properties", "relationships", b"relationships", "retired", b"retired", "series", b"series", "successor_id", b"successor_id", "twin_id", b"twin_id", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Twin = Twin
+Global___Twin: _TypeAlias = Twin  # noqa: Y015
 
-@typing.final
-class PrivateSeriesRecord(google.protobuf.message.Message):
+@_typing.final
+class PrivateSeriesRecord(_message.Message):
     """The ledger's record of a private series. Its samples are with its readers."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    @typing.final
-    class Binding(google.protobuf.message.Message):
+    @_typing.final
+    class Binding(_message.Message):
         """Who may read one period. A height of 0 means never."""
 
-        DESCRIPTOR: google.protobuf.descriptor.Descriptor
+        DESCRIPTOR: _descriptor.Descriptor
 
-        OWNER_FIELD_NUMBER: builtins.int
-        READERS_FIELD_NUMBER: builtins.int
-        KEEP_DAYS_FIELD_NUMBER: builtins.int
-        FROM_US_FIELD_NUMBER: builtins.int
-        TO_US_FIELD_NUMBER: builtins.int
-        BEGUN_FIELD_NUMBER: builtins.int
-        ENDED_FIELD_NUMBER: builtins.int
-        CLOSED_FIELD_NUMBER: builtins.int
-        REMOVED_FIELD_NUMBER: builtins.int
-        ERASED_FIELD_NUMBER: builtins.int
-        SOLD_FIELD_NUMBER: builtins.int
-        NAMED_FIELD_NUMBER: builtins.int
-        CUSTODIAN_FIELD_NUMBER: builtins.int
-        HANDED_US_FIELD_NUMBER: builtins.int
-        owner: builtins.str
+        OWNER_FIELD_NUMBER: _builtins.int
+        READERS_FIELD_NUMBER: _builtins.int
+        KEEP_DAYS_FIELD_NUMBER: _builtins.int
+        FROM_US_FIELD_NUMBER: _builtins.int
+        TO_US_FIELD_NUMBER: _builtins.int
+        BEGUN_FIELD_NUMBER: _builtins.int
+        ENDED_FIELD_NUMBER: _builtins.int
+        CLOSED_FIELD_NUMBER: _builtins.int
+        REMOVED_FIELD_NUMBER: _builtins.int
+        ERASED_FIELD_NUMBER: _builtins.int
+        SOLD_FIELD_NUMBER: _builtins.int
+        NAMED_FIELD_NUMBER: _builtins.int
+        CUSTODIAN_FIELD_NUMBER: _builtins.int
+        HANDED_US_FIELD_NUMBER: _builtins.int
+        owner: _builtins.str
         """The twin's owner when it began."""
-        keep_days: builtins.int
+        keep_days: _builtins.int
         """How many days after its end a day's samples are destroyed. 0: never."""
-        from_us: builtins.int
+        from_us: _builtins.int
         """The beginning of its period, by the samples' own time."""
-        to_us: builtins.int
+        to_us: _builtins.int
         """The end of that period; the end of the year 9999 until it has ended."""
-        begun: builtins.int
+        begun: _builtins.int
         """The height that made it."""
-        ended: builtins.int
+        ended: _builtins.int
         """The height that ended its period. It still takes late samples."""
-        closed: builtins.int
+        closed: _builtins.int
         """The height after which it takes no samples."""
-        erased: builtins.int
+        erased: _builtins.int
         """The height that erased it."""
-        sold: builtins.int
+        sold: _builtins.int
         """The first height after it began at which the twin was transferred."""
-        custodian: builtins.str
+        custodian: _builtins.str
         """The member for which that reader stood; empty if it was not named."""
-        handed_us: builtins.int
+        handed_us: _builtins.int
         """If a hand-over ended it: up to when it was taking samples by then; else 0."""
-        @property
-        def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        @_builtins.property
+        def readers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
             """The subjects with which it began, ascending."""
 
-        @property
-        def removed(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PrivateSeriesRecord.Removal]:
+        @_builtins.property
+        def removed(self) -> _containers.RepeatedCompositeFieldContainer[Global___PrivateSeriesRecord.Removal]:
             """The readers who lost it, in order."""
 
-        @property
-        def named(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        @_builtins.property
+        def named(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
             """The readers as they were named, while one of them is `custodian`; else empty."""
 
         def __init__(
             self,
             *,
-            owner: builtins.str = ...,
-            readers: collections.abc.Iterable[builtins.str] | None = ...,
-            keep_days: builtins.int = ...,
-            from_us: builtins.int = ...,
-            to_us: builtins.int = ...,
-            begun: builtins.int = ...,
-            ended: builtins.int = ...,
-            closed: builtins.int = ...,
-            removed: collections.abc.Iterable[global___PrivateSeriesRecord.Removal] | None = ...,
-            erased: builtins.int = ...,
-            sold: builtins.int = ...,
-            named: collections.abc.Iterable[builtins.str] | None = ...,
-            custodian: builtins.str = ...,
-            handed_us: builtins.int = ...,
+            owner: _builtins.str = ...,
+            readers: _abc.Iterable[_builtins.str] | None = ...,
+            keep_days: _builtins.int = ...,
+            from_us: _builtins.int = ...,
+            to_us: _builtins.int = ...,
+            begun: _builtins.int = ...,
+            ended: _builtins.int = ...,
+            closed: _builtins.int = ...,
+            removed: _abc.Iterable[Global___PrivateSeriesRecord.Removal] | None = ...,
+            erased: _builtins.int = ...,
+            sold: _builtins.int = ...,
+            named: _abc.Iterable[_builtins.str] | None = ...,
+            custodian: _builtins.str = ...,
+            handed_us: _builtins.int = ...,
         ) -> None: ...
-        def ClearField(self, field_name: typing.Literal["begun", b"begun", "closed", b"closed", "custodian", b"custodian", "ended", b"ended", "erased", b"erased", "from_us", b"from_us", "handed_us", b"handed_us", "keep_days", b"keep_days", "named", b"named", "owner", b"owner", "readers", b"readers", "removed", b"removed", "sold", b"sold", "to_us", b"to_us"]) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["begun", b"begun", "closed", b"closed", "custodian", b"custodian", "ended", b"ended", "erased", b"erased", "from_us", b"from_us", "handed_us", b"handed_us", "keep_days", b"keep_days", "named", b"named", "owner", b"owner", "readers", b"readers", "removed", b"removed", "sold", b"sold", "to_us", b"to_us"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-    @typing.final
-    class Removal(google.protobuf.message.Message):
+    @_typing.final
+    class Removal(_message.Message):
         """The removal of a reader."""
 
-        DESCRIPTOR: google.protobuf.descriptor.Descriptor
+        DESCRIPTOR: _descriptor.Descriptor
 
-        READER_FIELD_NUMBER: builtins.int
-        HEIGHT_FIELD_NUMBER: builtins.int
-        reader: builtins.str
+        READER_FIELD_NUMBER: _builtins.int
+        HEIGHT_FIELD_NUMBER: _builtins.int
+        reader: _builtins.str
         """The subject."""
-        height: builtins.int
+        height: _builtins.int
         """Its block."""
         def __init__(
             self,
             *,
-            reader: builtins.str = ...,
-            height: builtins.int = ...,
+            reader: _builtins.str = ...,
+            height: _builtins.int = ...,
         ) -> None: ...
-        def ClearField(self, field_name: typing.Literal["height", b"height", "reader", b"reader"]) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "reader", b"reader"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-    NAME_FIELD_NUMBER: builtins.int
-    NUMBER_FIELD_NUMBER: builtins.int
-    BINDINGS_FIELD_NUMBER: builtins.int
-    ORIGIN_FIELD_NUMBER: builtins.int
-    name: builtins.str
+    NAME_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    BINDINGS_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
     """Its name."""
-    number: builtins.int
+    number: _builtins.int
     """Its position among its twin's private series."""
-    @property
-    def bindings(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PrivateSeriesRecord.Binding]:
+    @_builtins.property
+    def bindings(self) -> _containers.RepeatedCompositeFieldContainer[Global___PrivateSeriesRecord.Binding]:
         """Its periods with their readers, oldest first."""
 
-    @property
-    def origin(self) -> global___Origin:
+    @_builtins.property
+    def origin(self) -> Global___Origin:
         """The last change of these."""
 
     def __init__(
         self,
         *,
-        name: builtins.str = ...,
-        number: builtins.int = ...,
-        bindings: collections.abc.Iterable[global___PrivateSeriesRecord.Binding] | None = ...,
-        origin: global___Origin | None = ...,
+        name: _builtins.str = ...,
+        number: _builtins.int = ...,
+        bindings: _abc.Iterable[Global___PrivateSeriesRecord.Binding] | None = ...,
+        origin: Global___Origin | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["origin", b"origin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["bindings", b"bindings", "name", b"name", "number", b"number", "origin", b"origin"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["origin", b"origin"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bindings", b"bindings", "name", b"name", "number", b"number", "origin", b"origin"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___PrivateSeriesRecord = PrivateSeriesRecord
+Global___PrivateSeriesRecord: _TypeAlias = PrivateSeriesRecord  # noqa: Y015
 
-@typing.final
-class TwinUpdate(google.protobuf.message.Message):
+@_typing.final
+class TwinUpdate(_message.Message):
     """One update of one twin, as GetHistory and Watch return it."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    VERSION_FIELD_NUMBER: builtins.int
-    OPERATION_FIELD_NUMBER: builtins.int
-    OPERATION_INDEX_FIELD_NUMBER: builtins.int
-    ORIGIN_FIELD_NUMBER: builtins.int
-    EFFECT_ID_FIELD_NUMBER: builtins.int
-    APPROVAL_FIELD_NUMBER: builtins.int
-    WITHHELD_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    OPERATION_FIELD_NUMBER: _builtins.int
+    OPERATION_INDEX_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
+    EFFECT_ID_FIELD_NUMBER: _builtins.int
+    APPROVAL_FIELD_NUMBER: _builtins.int
+    WITHHELD_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    version: builtins.int
+    version: _builtins.int
     """The twin's version after the update."""
-    operation_index: builtins.int
+    operation_index: _builtins.int
     """Which operation of its transaction it was, from 0."""
-    effect_id: builtins.bytes
+    effect_id: _builtins.bytes
     """The id of the effect if a rule made the update; the origin then has the rule's version as its
     only author, and the id of the causing transaction. Empty otherwise, and when withheld.
     """
-    approval: builtins.int
+    approval: _builtins.int
     """The number of the approval that made the update, or 0. The update then has an effect id too, and
     its origin has the asker and the approvers as authors, and the last approver's transaction.
     """
-    withheld: builtins.bool
+    withheld: _builtins.bool
     """True when the caller may not read all of the operation, so it differs from the signed one."""
-    @property
-    def operation(self) -> twinledger.v1.operation_pb2.Operation:
+    @_builtins.property
+    def operation(self) -> _operation_pb2.Operation:
         """The operation, as signed or as a rule generated it; absent when the caller may not read anything of it."""
 
-    @property
-    def origin(self) -> global___Origin:
+    @_builtins.property
+    def origin(self) -> Global___Origin:
         """The authors, time and position in the chain; without the authors if `operation` is absent."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        version: builtins.int = ...,
-        operation: twinledger.v1.operation_pb2.Operation | None = ...,
-        operation_index: builtins.int = ...,
-        origin: global___Origin | None = ...,
-        effect_id: builtins.bytes = ...,
-        approval: builtins.int = ...,
-        withheld: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        version: _builtins.int = ...,
+        operation: _operation_pb2.Operation | None = ...,
+        operation_index: _builtins.int = ...,
+        origin: Global___Origin | None = ...,
+        effect_id: _builtins.bytes = ...,
+        approval: _builtins.int = ...,
+        withheld: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["operation", b"operation", "origin", b"origin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["approval", b"approval", "effect_id", b"effect_id", "operation", b"operation", "operation_index", b"operation_index", "origin", b"origin", "twin_id", b"twin_id", "version", b"version", "withheld", b"withheld"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["operation", b"operation", "origin", b"origin"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval", b"approval", "effect_id", b"effect_id", "operation", b"operation", "operation_index", b"operation_index", "origin", b"origin", "twin_id", b"twin_id", "version", b"version", "withheld", b"withheld"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TwinUpdate = TwinUpdate
+Global___TwinUpdate: _TypeAlias = TwinUpdate  # noqa: Y015
 
-@typing.final
-class GetTwinRequest(google.protobuf.message.Message):
+@_typing.final
+class GetTwinRequest(_message.Message):
     """Asks for a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin's id."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
-    height: builtins.int
+    height: _builtins.int
     """The twin as it was after this block, as far as today's policy lets the caller read it; PRUNED
     if the node no longer keeps that state. Absent: after the newest block.
     """
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        min_height: builtins.int = ...,
-        height: builtins.int | None = ...,
+        twin_id: _builtins.str = ...,
+        min_height: _builtins.int = ...,
+        height: _builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_height", b"_height", "height", b"height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_height", b"_height", "height", b"height", "min_height", b"min_height", "twin_id", b"twin_id"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["_height", b"_height"]) -> typing.Literal["height"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_height", b"_height", "height", b"height", "min_height", b"min_height", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__height: _TypeAlias = _typing.Literal["height"]  # noqa: Y015
+    _WhichOneofArgType__height: _TypeAlias = _typing.Literal["_height", b"_height"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__height) -> _WhichOneofReturnType__height | None: ...
 
-global___GetTwinRequest = GetTwinRequest
+Global___GetTwinRequest: _TypeAlias = GetTwinRequest  # noqa: Y015
 
-@typing.final
-class GetTwinResponse(google.protobuf.message.Message):
+@_typing.final
+class GetTwinResponse(_message.Message):
     """A twin at a height."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    TWIN_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The height it was read at."""
-    @property
-    def twin(self) -> global___Twin:
+    @_builtins.property
+    def twin(self) -> Global___Twin:
         """The twin."""
 
     def __init__(
         self,
         *,
-        twin: global___Twin | None = ...,
-        height: builtins.int = ...,
+        twin: Global___Twin | None = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["twin", b"twin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "twin", b"twin"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["twin", b"twin"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "twin", b"twin"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTwinResponse = GetTwinResponse
+Global___GetTwinResponse: _TypeAlias = GetTwinResponse  # noqa: Y015
 
-@typing.final
-class GetTwinsRequest(google.protobuf.message.Message):
+@_typing.final
+class GetTwinsRequest(_message.Message):
     """Asks for several twins."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    REQUESTS_FIELD_NUMBER: builtins.int
-    @property
-    def requests(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___GetTwinRequest]:
+    REQUESTS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def requests(self) -> _containers.RepeatedCompositeFieldContainer[Global___GetTwinRequest]:
         """At most 100."""
 
     def __init__(
         self,
         *,
-        requests: collections.abc.Iterable[global___GetTwinRequest] | None = ...,
+        requests: _abc.Iterable[Global___GetTwinRequest] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["requests", b"requests"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["requests", b"requests"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTwinsRequest = GetTwinsRequest
+Global___GetTwinsRequest: _TypeAlias = GetTwinsRequest  # noqa: Y015
 
-@typing.final
-class GetTwinsResponse(google.protobuf.message.Message):
+@_typing.final
+class GetTwinsResponse(_message.Message):
     """Several twins."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RESPONSES_FIELD_NUMBER: builtins.int
-    @property
-    def responses(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___GetTwinResponse]:
+    RESPONSES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def responses(self) -> _containers.RepeatedCompositeFieldContainer[Global___GetTwinResponse]:
         """One for each request, in order; without a twin if the request was not answered."""
 
     def __init__(
         self,
         *,
-        responses: collections.abc.Iterable[global___GetTwinResponse] | None = ...,
+        responses: _abc.Iterable[Global___GetTwinResponse] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["responses", b"responses"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["responses", b"responses"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTwinsResponse = GetTwinsResponse
+Global___GetTwinsResponse: _TypeAlias = GetTwinsResponse  # noqa: Y015
 
-@typing.final
-class ListTwinsRequest(google.protobuf.message.Message):
+@_typing.final
+class ListTwinsRequest(_message.Message):
     """Asks for a page of twins."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PREFIX_FIELD_NUMBER: builtins.int
-    OWNER_FIELD_NUMBER: builtins.int
-    MODEL_FIELD_NUMBER: builtins.int
-    ONLY_ACTIVE_FIELD_NUMBER: builtins.int
-    PAGE_SIZE_FIELD_NUMBER: builtins.int
-    AFTER_ID_FIELD_NUMBER: builtins.int
-    SIGN_OFF_PARTIES_FIELD_NUMBER: builtins.int
-    TWIN_IDS_FIELD_NUMBER: builtins.int
-    prefix: builtins.str
+    PREFIX_FIELD_NUMBER: _builtins.int
+    OWNER_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    ONLY_ACTIVE_FIELD_NUMBER: _builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    AFTER_ID_FIELD_NUMBER: _builtins.int
+    SIGN_OFF_PARTIES_FIELD_NUMBER: _builtins.int
+    TWIN_IDS_FIELD_NUMBER: _builtins.int
+    prefix: _builtins.str
     """Only ids with this prefix. Empty: all."""
-    owner: builtins.str
+    owner: _builtins.str
     """Only twins of this member. Empty: all."""
-    model: builtins.str
+    model: _builtins.str
     """Only twins of this model. Empty: all."""
-    only_active: builtins.bool
+    only_active: _builtins.bool
     """Leave retired twins out."""
-    page_size: builtins.int
+    page_size: _builtins.int
     """At most this many, 1 to 1,000. 0 means 100."""
-    after_id: builtins.str
+    after_id: _builtins.str
     """Continue after this id; the last page's next_after_id. Empty: from the first."""
-    @property
-    def sign_off_parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def sign_off_parties(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Only twins with a sign-off, visible to the caller, that has one of these as a party: an
         identity (member/name), or a member with all its roles and identities. At most 100. Empty: all.
         Nodes up to release 1.1.0 ignore it.
         """
 
-    @property
-    def twin_ids(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def twin_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Only the twins with these ids. At most 100. Empty: all. Nodes up to release 1.1.0 ignore it."""
 
     def __init__(
         self,
         *,
-        prefix: builtins.str = ...,
-        owner: builtins.str = ...,
-        model: builtins.str = ...,
-        only_active: builtins.bool = ...,
-        page_size: builtins.int = ...,
-        after_id: builtins.str = ...,
-        sign_off_parties: collections.abc.Iterable[builtins.str] | None = ...,
-        twin_ids: collections.abc.Iterable[builtins.str] | None = ...,
+        prefix: _builtins.str = ...,
+        owner: _builtins.str = ...,
+        model: _builtins.str = ...,
+        only_active: _builtins.bool = ...,
+        page_size: _builtins.int = ...,
+        after_id: _builtins.str = ...,
+        sign_off_parties: _abc.Iterable[_builtins.str] | None = ...,
+        twin_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_id", b"after_id", "model", b"model", "only_active", b"only_active", "owner", b"owner", "page_size", b"page_size", "prefix", b"prefix", "sign_off_parties", b"sign_off_parties", "twin_ids", b"twin_ids"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_id", b"after_id", "model", b"model", "only_active", b"only_active", "owner", b"owner", "page_size", b"page_size", "prefix", b"prefix", "sign_off_parties", b"sign_off_parties", "twin_ids", b"twin_ids"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListTwinsRequest = ListTwinsRequest
+Global___ListTwinsRequest: _TypeAlias = ListTwinsRequest  # noqa: Y015
 
-@typing.final
-class ListTwinsResponse(google.protobuf.message.Message):
+@_typing.final
+class ListTwinsResponse(_message.Message):
     """A page of twins, without their properties and relationships."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWINS_FIELD_NUMBER: builtins.int
-    NEXT_AFTER_ID_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    SIGN_OFFS_FIELD_NUMBER: builtins.int
-    next_after_id: builtins.str
+    TWINS_FIELD_NUMBER: _builtins.int
+    NEXT_AFTER_ID_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    SIGN_OFFS_FIELD_NUMBER: _builtins.int
+    next_after_id: _builtins.str
     """The after_id for the next page; empty when there are no more. It is the id of a twin that is
     visible to the caller, but need not match the filters.
     """
-    height: builtins.int
+    height: _builtins.int
     """The height they were read at."""
-    @property
-    def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Twin]:
+    @_builtins.property
+    def twins(self) -> _containers.RepeatedCompositeFieldContainer[Global___Twin]:
         """The twins."""
 
-    @property
-    def sign_offs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinSignOffs]:
+    @_builtins.property
+    def sign_offs(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinSignOffs]:
         """With sign_off_parties: one entry for each of the twins, in their order."""
 
     def __init__(
         self,
         *,
-        twins: collections.abc.Iterable[global___Twin] | None = ...,
-        next_after_id: builtins.str = ...,
-        height: builtins.int = ...,
-        sign_offs: collections.abc.Iterable[global___TwinSignOffs] | None = ...,
+        twins: _abc.Iterable[Global___Twin] | None = ...,
+        next_after_id: _builtins.str = ...,
+        height: _builtins.int = ...,
+        sign_offs: _abc.Iterable[Global___TwinSignOffs] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "next_after_id", b"next_after_id", "sign_offs", b"sign_offs", "twins", b"twins"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "next_after_id", b"next_after_id", "sign_offs", b"sign_offs", "twins", b"twins"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListTwinsResponse = ListTwinsResponse
+Global___ListTwinsResponse: _TypeAlias = ListTwinsResponse  # noqa: Y015
 
-@typing.final
-class TwinSignOffs(google.protobuf.message.Message):
+@_typing.final
+class TwinSignOffs(_message.Message):
     """The sign-offs of a twin that have one of the parties asked for."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SIGN_OFFS_FIELD_NUMBER: builtins.int
-    @property
-    def sign_offs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.access_pb2.SignOff]:
+    SIGN_OFFS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def sign_offs(self) -> _containers.RepeatedCompositeFieldContainer[_access_pb2.SignOff]:
         """In the order of path."""
 
     def __init__(
         self,
         *,
-        sign_offs: collections.abc.Iterable[twinledger.v1.access_pb2.SignOff] | None = ...,
+        sign_offs: _abc.Iterable[_access_pb2.SignOff] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["sign_offs", b"sign_offs"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["sign_offs", b"sign_offs"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TwinSignOffs = TwinSignOffs
+Global___TwinSignOffs: _TypeAlias = TwinSignOffs  # noqa: Y015
 
-@typing.final
-class GetHistoryRequest(google.protobuf.message.Message):
+@_typing.final
+class GetHistoryRequest(_message.Message):
     """Asks for a page of a twin's history."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    AFTER_VERSION_FIELD_NUMBER: builtins.int
-    PAGE_SIZE_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    AFTER_VERSION_FIELD_NUMBER: _builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin's id."""
-    after_version: builtins.int
+    after_version: _builtins.int
     """Only updates with a greater version than this. 0: from the first."""
-    page_size: builtins.int
+    page_size: _builtins.int
     """At most this many, 1 to 1,000. 0 means 100."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        after_version: builtins.int = ...,
-        page_size: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        after_version: _builtins.int = ...,
+        page_size: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_version", b"after_version", "page_size", b"page_size", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_version", b"after_version", "page_size", b"page_size", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetHistoryRequest = GetHistoryRequest
+Global___GetHistoryRequest: _TypeAlias = GetHistoryRequest  # noqa: Y015
 
-@typing.final
-class GetHistoryResponse(google.protobuf.message.Message):
+@_typing.final
+class GetHistoryResponse(_message.Message):
     """A page of a twin's history."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    UPDATES_FIELD_NUMBER: builtins.int
-    CURRENT_VERSION_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    current_version: builtins.int
+    UPDATES_FIELD_NUMBER: _builtins.int
+    CURRENT_VERSION_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    current_version: _builtins.int
     """The twin's version at the height of this read. If it is the last update's, there are no more."""
-    height: builtins.int
+    height: _builtins.int
     """The height it was read at."""
-    @property
-    def updates(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinUpdate]:
+    @_builtins.property
+    def updates(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinUpdate]:
         """The updates, versions ascending by one; those the caller may not read are withheld, not left out.
         Fewer than asked for when the blocks that hold them are large.
         """
@@ -923,46 +999,50 @@ class GetHistoryResponse(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        updates: collections.abc.Iterable[global___TwinUpdate] | None = ...,
-        current_version: builtins.int = ...,
-        height: builtins.int = ...,
+        updates: _abc.Iterable[Global___TwinUpdate] | None = ...,
+        current_version: _builtins.int = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["current_version", b"current_version", "height", b"height", "updates", b"updates"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["current_version", b"current_version", "height", b"height", "updates", b"updates"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetHistoryResponse = GetHistoryResponse
+Global___GetHistoryResponse: _TypeAlias = GetHistoryResponse  # noqa: Y015
 
-@typing.final
-class GetTotalsRequest(google.protobuf.message.Message):
+@_typing.final
+class GetTotalsRequest(_message.Message):
     """Asks for the totals of a series."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    FROM_US_FIELD_NUMBER: builtins.int
-    TO_US_FIELD_NUMBER: builtins.int
-    HOURLY_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    PERIODS_FIELD_NUMBER: builtins.int
-    PUBLIC_PART_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    FROM_US_FIELD_NUMBER: _builtins.int
+    TO_US_FIELD_NUMBER: _builtins.int
+    HOURLY_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    PERIODS_FIELD_NUMBER: _builtins.int
+    PUBLIC_PART_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin's id."""
-    series: builtins.str
+    series: _builtins.str
     """The series."""
-    from_us: builtins.int
+    from_us: _builtins.int
     """The beginning: a full hour of UTC, in microseconds since 1970."""
-    to_us: builtins.int
+    to_us: _builtins.int
     """The end, which is excluded: a later full hour."""
-    hourly: builtins.bool
+    hourly: _builtins.bool
     """Answer for each hour, at most 1,000, instead of for the whole range."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """Wait until this node has executed this height, within the call's deadline. 0: answer at once."""
-    public_part: builtins.bool
+    public_part: _builtins.bool
     """Of a private series, count the samples from before it was private. Without this it is refused
     with SERIES_IS_PRIVATE. LedgerService.Prove has its other samples.
     """
-    @property
-    def periods(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def periods(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Answer for each of these months, days or hours of the range instead, at most 1,000. They are
         named like 2026-12, 2026-12-24 and 2026-12-24T18. Nodes of release 1.1.0 and earlier ignore it.
         """
@@ -970,356 +1050,393 @@ class GetTotalsRequest(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: builtins.str = ...,
-        from_us: builtins.int = ...,
-        to_us: builtins.int = ...,
-        hourly: builtins.bool = ...,
-        min_height: builtins.int = ...,
-        periods: collections.abc.Iterable[builtins.str] | None = ...,
-        public_part: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        series: _builtins.str = ...,
+        from_us: _builtins.int = ...,
+        to_us: _builtins.int = ...,
+        hourly: _builtins.bool = ...,
+        min_height: _builtins.int = ...,
+        periods: _abc.Iterable[_builtins.str] | None = ...,
+        public_part: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["from_us", b"from_us", "hourly", b"hourly", "min_height", b"min_height", "periods", b"periods", "public_part", b"public_part", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["from_us", b"from_us", "hourly", b"hourly", "min_height", b"min_height", "periods", b"periods", "public_part", b"public_part", "series", b"series", "to_us", b"to_us", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTotalsRequest = GetTotalsRequest
+Global___GetTotalsRequest: _TypeAlias = GetTotalsRequest  # noqa: Y015
 
-@typing.final
-class Totals(google.protobuf.message.Message):
+@_typing.final
+class Totals(_message.Message):
     """The totals of a series over whole hours, by the times of its samples."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    FROM_US_FIELD_NUMBER: builtins.int
-    TO_US_FIELD_NUMBER: builtins.int
-    COUNT_FIELD_NUMBER: builtins.int
-    NUMBERS_FIELD_NUMBER: builtins.int
-    MIN_FIELD_NUMBER: builtins.int
-    MAX_FIELD_NUMBER: builtins.int
-    SUM_FIELD_NUMBER: builtins.int
-    FIRST_VERSION_FIELD_NUMBER: builtins.int
-    LAST_VERSION_FIELD_NUMBER: builtins.int
-    DIGEST_FIELD_NUMBER: builtins.int
-    CORRECTIONS_FIELD_NUMBER: builtins.int
-    REVISIONS_FIELD_NUMBER: builtins.int
-    from_us: builtins.int
+    FROM_US_FIELD_NUMBER: _builtins.int
+    TO_US_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    NUMBERS_FIELD_NUMBER: _builtins.int
+    MIN_FIELD_NUMBER: _builtins.int
+    MAX_FIELD_NUMBER: _builtins.int
+    SUM_FIELD_NUMBER: _builtins.int
+    FIRST_VERSION_FIELD_NUMBER: _builtins.int
+    LAST_VERSION_FIELD_NUMBER: _builtins.int
+    DIGEST_FIELD_NUMBER: _builtins.int
+    CORRECTIONS_FIELD_NUMBER: _builtins.int
+    REVISIONS_FIELD_NUMBER: _builtins.int
+    from_us: _builtins.int
     """The beginning; microseconds since 1970."""
-    to_us: builtins.int
+    to_us: _builtins.int
     """The end, which is excluded."""
-    count: builtins.int
+    count: _builtins.int
     """The number of samples."""
-    numbers: builtins.int
+    numbers: _builtins.int
     """How many of them are numbers. The mean is the sum divided by this."""
-    sum: builtins.float
+    sum: _builtins.float
     """The sum of the numbers."""
-    first_version: builtins.int
+    first_version: _builtins.int
     """The first version of the twin that added a sample; 0 if none did."""
-    last_version: builtins.int
+    last_version: _builtins.int
     """The last such version."""
-    digest: builtins.bytes
+    digest: _builtins.bytes
     """The hash chain over the samples of a single hour (docs/formats, "Totals"); else empty."""
-    corrections: builtins.int
+    corrections: _builtins.int
     """How many samples were replaced or withdrawn. All figures above are those after that."""
-    revisions: builtins.int
+    revisions: _builtins.int
     """The number of operations that did so."""
-    @property
-    def min(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def min(self) -> _value_pb2.Value:
         """The least number; null if there is none."""
 
-    @property
-    def max(self) -> twinledger.v1.value_pb2.Value:
+    @_builtins.property
+    def max(self) -> _value_pb2.Value:
         """The greatest number; null if there is none."""
 
     def __init__(
         self,
         *,
-        from_us: builtins.int = ...,
-        to_us: builtins.int = ...,
-        count: builtins.int = ...,
-        numbers: builtins.int = ...,
-        min: twinledger.v1.value_pb2.Value | None = ...,
-        max: twinledger.v1.value_pb2.Value | None = ...,
-        sum: builtins.float = ...,
-        first_version: builtins.int = ...,
-        last_version: builtins.int = ...,
-        digest: builtins.bytes = ...,
-        corrections: builtins.int = ...,
-        revisions: builtins.int = ...,
+        from_us: _builtins.int = ...,
+        to_us: _builtins.int = ...,
+        count: _builtins.int = ...,
+        numbers: _builtins.int = ...,
+        min: _value_pb2.Value | None = ...,
+        max: _value_pb2.Value | None = ...,
+        sum: _builtins.float = ...,
+        first_version: _builtins.int = ...,
+        last_version: _builtins.int = ...,
+        digest: _builtins.bytes = ...,
+        corrections: _builtins.int = ...,
+        revisions: _builtins.int = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["max", b"max", "min", b"min"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["corrections", b"corrections", "count", b"count", "digest", b"digest", "first_version", b"first_version", "from_us", b"from_us", "last_version", b"last_version", "max", b"max", "min", b"min", "numbers", b"numbers", "revisions", b"revisions", "sum", b"sum", "to_us", b"to_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["max", b"max", "min", b"min"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["corrections", b"corrections", "count", b"count", "digest", b"digest", "first_version", b"first_version", "from_us", b"from_us", "last_version", b"last_version", "max", b"max", "min", b"min", "numbers", b"numbers", "revisions", b"revisions", "sum", b"sum", "to_us", b"to_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___Totals = Totals
+Global___Totals: _TypeAlias = Totals  # noqa: Y015
 
-@typing.final
-class GetTotalsResponse(google.protobuf.message.Message):
+@_typing.final
+class GetTotalsResponse(_message.Message):
     """Totals at a height."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TOTALS_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    IS_PRIVATE_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    TOTALS_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    IS_PRIVATE_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The height they were read at."""
-    is_private: builtins.bool
+    is_private: _builtins.bool
     """True when the series is private, so that these are only its `public_part`."""
-    @property
-    def totals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Totals]:
+    @_builtins.property
+    def totals(self) -> _containers.RepeatedCompositeFieldContainer[Global___Totals]:
         """One for the whole range, or one for each hour or named period in order, empty ones included."""
 
     def __init__(
         self,
         *,
-        totals: collections.abc.Iterable[global___Totals] | None = ...,
-        height: builtins.int = ...,
-        is_private: builtins.bool = ...,
+        totals: _abc.Iterable[Global___Totals] | None = ...,
+        height: _builtins.int = ...,
+        is_private: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "is_private", b"is_private", "totals", b"totals"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "is_private", b"is_private", "totals", b"totals"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTotalsResponse = GetTotalsResponse
+Global___GetTotalsResponse: _TypeAlias = GetTotalsResponse  # noqa: Y015
 
-@typing.final
-class TraceRequest(google.protobuf.message.Message):
+@_typing.final
+class TraceRequest(_message.Message):
     """Asks for the twins upstream or downstream of a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    DIRECTION_FIELD_NUMBER: builtins.int
-    MAX_DEPTH_FIELD_NUMBER: builtins.int
-    NAMES_FIELD_NUMBER: builtins.int
-    MAX_TWINS_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    DIRECTION_FIELD_NUMBER: _builtins.int
+    MAX_DEPTH_FIELD_NUMBER: _builtins.int
+    NAMES_FIELD_NUMBER: _builtins.int
+    MAX_TWINS_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """Where to start."""
-    direction: global___Direction.ValueType
+    direction: Global___Direction.ValueType
     """The direction."""
-    max_depth: builtins.int
+    max_depth: _builtins.int
     """How many steps at most, 1 to 1,000. 0 means 10."""
-    max_twins: builtins.int
+    max_twins: _builtins.int
     """Stop after this many twins, 1 to 1,000. 0 means 1,000."""
-    @property
-    def names(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Follow only relationships of these names. Empty: all."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        direction: global___Direction.ValueType = ...,
-        max_depth: builtins.int = ...,
-        names: collections.abc.Iterable[builtins.str] | None = ...,
-        max_twins: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        direction: Global___Direction.ValueType = ...,
+        max_depth: _builtins.int = ...,
+        names: _abc.Iterable[_builtins.str] | None = ...,
+        max_twins: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["direction", b"direction", "max_depth", b"max_depth", "max_twins", b"max_twins", "names", b"names", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["direction", b"direction", "max_depth", b"max_depth", "max_twins", b"max_twins", "names", b"names", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TraceRequest = TraceRequest
+Global___TraceRequest: _TypeAlias = TraceRequest  # noqa: Y015
 
-@typing.final
-class TracedTwin(google.protobuf.message.Message):
+@_typing.final
+class TracedTwin(_message.Message):
     """One twin that was reached."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    MODEL_FIELD_NUMBER: builtins.int
-    DEPTH_FIELD_NUMBER: builtins.int
-    RETIRED_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    DEPTH_FIELD_NUMBER: _builtins.int
+    RETIRED_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    model: builtins.str
+    model: _builtins.str
     """Its model."""
-    depth: builtins.int
+    depth: _builtins.int
     """The fewest steps from the start."""
-    retired: builtins.bool
+    retired: _builtins.bool
     """Whether it is retired. A trace passes through retired twins."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        model: builtins.str = ...,
-        depth: builtins.int = ...,
-        retired: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        model: _builtins.str = ...,
+        depth: _builtins.int = ...,
+        retired: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["depth", b"depth", "model", b"model", "retired", b"retired", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["depth", b"depth", "model", b"model", "retired", b"retired", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TracedTwin = TracedTwin
+Global___TracedTwin: _TypeAlias = TracedTwin  # noqa: Y015
 
-@typing.final
-class TracedRelationship(google.protobuf.message.Message):
+@_typing.final
+class TracedRelationship(_message.Message):
     """One relationship that was followed."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    SOURCE_ID_FIELD_NUMBER: builtins.int
-    NAME_FIELD_NUMBER: builtins.int
-    TARGET_ID_FIELD_NUMBER: builtins.int
-    source_id: builtins.str
+    SOURCE_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    TARGET_ID_FIELD_NUMBER: _builtins.int
+    source_id: _builtins.str
     """Where it starts."""
-    name: builtins.str
+    name: _builtins.str
     """Its name."""
-    target_id: builtins.str
+    target_id: _builtins.str
     """Where it points."""
     def __init__(
         self,
         *,
-        source_id: builtins.str = ...,
-        name: builtins.str = ...,
-        target_id: builtins.str = ...,
+        source_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        target_id: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["name", b"name", "source_id", b"source_id", "target_id", b"target_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "source_id", b"source_id", "target_id", b"target_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TracedRelationship = TracedRelationship
+Global___TracedRelationship: _TypeAlias = TracedRelationship  # noqa: Y015
 
-@typing.final
-class TraceResponse(google.protobuf.message.Message):
+@_typing.final
+class TraceResponse(_message.Message):
     """The twins and relationships that were reached."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWINS_FIELD_NUMBER: builtins.int
-    RELATIONSHIPS_FIELD_NUMBER: builtins.int
-    TRUNCATED_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    truncated: builtins.bool
+    TWINS_FIELD_NUMBER: _builtins.int
+    RELATIONSHIPS_FIELD_NUMBER: _builtins.int
+    TRUNCATED_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    truncated: _builtins.bool
     """True when max_twins, max_depth or the limit of 10,000 relationships read cut the search short."""
-    height: builtins.int
+    height: _builtins.int
     """The height it was read at."""
-    @property
-    def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TracedTwin]:
+    @_builtins.property
+    def twins(self) -> _containers.RepeatedCompositeFieldContainer[Global___TracedTwin]:
         """The twins, nearest first, then by id; the start itself at depth 0."""
 
-    @property
-    def relationships(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TracedRelationship]:
+    @_builtins.property
+    def relationships(self) -> _containers.RepeatedCompositeFieldContainer[Global___TracedRelationship]:
         """The relationships between them."""
 
     def __init__(
         self,
         *,
-        twins: collections.abc.Iterable[global___TracedTwin] | None = ...,
-        relationships: collections.abc.Iterable[global___TracedRelationship] | None = ...,
-        truncated: builtins.bool = ...,
-        height: builtins.int = ...,
+        twins: _abc.Iterable[Global___TracedTwin] | None = ...,
+        relationships: _abc.Iterable[Global___TracedRelationship] | None = ...,
+        truncated: _builtins.bool = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "relationships", b"relationships", "truncated", b"truncated", "twins", b"twins"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "relationships", b"relationships", "truncated", b"truncated", "twins", b"twins"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TraceResponse = TraceResponse
+Global___TraceResponse: _TypeAlias = TraceResponse  # noqa: Y015
 
-@typing.final
-class WatchRequest(google.protobuf.message.Message):
+@_typing.final
+class WatchRequest(_message.Message):
     """Asks for updates."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_IDS_FIELD_NUMBER: builtins.int
-    PREFIX_FIELD_NUMBER: builtins.int
-    AFTER_FIELD_NUMBER: builtins.int
-    SEGMENTS_FIELD_NUMBER: builtins.int
-    prefix: builtins.str
+    TWIN_IDS_FIELD_NUMBER: _builtins.int
+    PREFIX_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    SEGMENTS_FIELD_NUMBER: _builtins.int
+    prefix: _builtins.str
     """Only ids with this prefix."""
-    segments: builtins.bool
+    segments: _builtins.bool
     """Also send a notice of each segment that could hold private samples for this watch: an update
     without a twin, whose operation is commit_segment. SegmentService.ReadExcerpt has the samples.
     """
-    @property
-    def twin_ids(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def twin_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Only these twins, at most 100. Empty, with an empty prefix: all."""
 
-    @property
-    def after(self) -> global___Cursor:
+    @_builtins.property
+    def after(self) -> Global___Cursor:
         """Begin after this position; absent: after the newest block."""
 
     def __init__(
         self,
         *,
-        twin_ids: collections.abc.Iterable[builtins.str] | None = ...,
-        prefix: builtins.str = ...,
-        after: global___Cursor | None = ...,
-        segments: builtins.bool = ...,
+        twin_ids: _abc.Iterable[_builtins.str] | None = ...,
+        prefix: _builtins.str = ...,
+        after: Global___Cursor | None = ...,
+        segments: _builtins.bool = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["after", b"after"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["after", b"after", "prefix", b"prefix", "segments", b"segments", "twin_ids", b"twin_ids"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["after", b"after"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "prefix", b"prefix", "segments", b"segments", "twin_ids", b"twin_ids"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___WatchRequest = WatchRequest
+Global___WatchRequest: _TypeAlias = WatchRequest  # noqa: Y015
 
-@typing.final
-class WatchResponse(google.protobuf.message.Message):
+@_typing.final
+class WatchResponse(_message.Message):
     """Some updates, in chain order. A block without updates for the caller causes no message."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    UPDATES_FIELD_NUMBER: builtins.int
-    CURSOR_FIELD_NUMBER: builtins.int
-    @property
-    def updates(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinUpdate]:
+    UPDATES_FIELD_NUMBER: _builtins.int
+    CURSOR_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def updates(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinUpdate]:
         """The updates of one block that the caller may read something of. Empty when this message only
         moves the cursor: the first message, which says where the watch begins, and then one every ten
         seconds while only other blocks arrive.
         """
 
-    @property
-    def cursor(self) -> global___Cursor:
+    @_builtins.property
+    def cursor(self) -> Global___Cursor:
         """Everything up to here has been sent: resume after it."""
 
     def __init__(
         self,
         *,
-        updates: collections.abc.Iterable[global___TwinUpdate] | None = ...,
-        cursor: global___Cursor | None = ...,
+        updates: _abc.Iterable[Global___TwinUpdate] | None = ...,
+        cursor: Global___Cursor | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["cursor", b"cursor"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["cursor", b"cursor", "updates", b"updates"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["cursor", b"cursor"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cursor", b"cursor", "updates", b"updates"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___WatchResponse = WatchResponse
+Global___WatchResponse: _TypeAlias = WatchResponse  # noqa: Y015
 
-@typing.final
-class GetAccessRequest(google.protobuf.message.Message):
+@_typing.final
+class GetAccessRequest(_message.Message):
     """Asks for a twin's policy."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin's id."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
+        twin_id: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetAccessRequest = GetAccessRequest
+Global___GetAccessRequest: _TypeAlias = GetAccessRequest  # noqa: Y015
 
-@typing.final
-class GetAccessResponse(google.protobuf.message.Message):
+@_typing.final
+class GetAccessResponse(_message.Message):
     """A twin's policy."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    OWNER_FIELD_NUMBER: builtins.int
-    RULES_FIELD_NUMBER: builtins.int
-    SIGN_OFFS_FIELD_NUMBER: builtins.int
-    PARTIAL_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    FLEET_RULES_FIELD_NUMBER: builtins.int
-    CUSTODIAN_FIELD_NUMBER: builtins.int
-    owner: builtins.str
+    OWNER_FIELD_NUMBER: _builtins.int
+    RULES_FIELD_NUMBER: _builtins.int
+    SIGN_OFFS_FIELD_NUMBER: _builtins.int
+    PARTIAL_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    FLEET_RULES_FIELD_NUMBER: _builtins.int
+    CUSTODIAN_FIELD_NUMBER: _builtins.int
+    owner: _builtins.str
     """The member that owns the twin."""
-    partial: builtins.bool
+    partial: _builtins.bool
     """True when there are rules or sign-offs that the caller may not see."""
-    height: builtins.int
+    height: _builtins.int
     """The height it was read at."""
-    custodian: builtins.str
+    custodian: _builtins.str
     """Protocol 3. The member that has the twin's thing, if that is not its owner."""
-    @property
-    def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.access_pb2.AccessRule]:
+    @_builtins.property
+    def rules(self) -> _containers.RepeatedCompositeFieldContainer[_access_pb2.AccessRule]:
         """Its rules, in the order of path, subject and effect."""
 
-    @property
-    def sign_offs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.access_pb2.SignOff]:
+    @_builtins.property
+    def sign_offs(self) -> _containers.RepeatedCompositeFieldContainer[_access_pb2.SignOff]:
         """Its sign-offs, in the order of path."""
 
-    @property
-    def fleet_rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___FleetRule]:
+    @_builtins.property
+    def fleet_rules(self) -> _containers.RepeatedCompositeFieldContainer[Global___FleetRule]:
         """Protocol 2. The owner's fleet rules that apply to the twin, in the order of path, subject,
         effect and model.
         """
@@ -1327,166 +1444,188 @@ class GetAccessResponse(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        owner: builtins.str = ...,
-        rules: collections.abc.Iterable[twinledger.v1.access_pb2.AccessRule] | None = ...,
-        sign_offs: collections.abc.Iterable[twinledger.v1.access_pb2.SignOff] | None = ...,
-        partial: builtins.bool = ...,
-        height: builtins.int = ...,
-        fleet_rules: collections.abc.Iterable[global___FleetRule] | None = ...,
-        custodian: builtins.str = ...,
+        owner: _builtins.str = ...,
+        rules: _abc.Iterable[_access_pb2.AccessRule] | None = ...,
+        sign_offs: _abc.Iterable[_access_pb2.SignOff] | None = ...,
+        partial: _builtins.bool = ...,
+        height: _builtins.int = ...,
+        fleet_rules: _abc.Iterable[Global___FleetRule] | None = ...,
+        custodian: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["custodian", b"custodian", "fleet_rules", b"fleet_rules", "height", b"height", "owner", b"owner", "partial", b"partial", "rules", b"rules", "sign_offs", b"sign_offs"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["custodian", b"custodian", "fleet_rules", b"fleet_rules", "height", b"height", "owner", b"owner", "partial", b"partial", "rules", b"rules", "sign_offs", b"sign_offs"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetAccessResponse = GetAccessResponse
+Global___GetAccessResponse: _TypeAlias = GetAccessResponse  # noqa: Y015
 
-@typing.final
-class FleetRule(google.protobuf.message.Message):
+@_typing.final
+class FleetRule(_message.Message):
     """A member's access rule for all its twins of a model."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MODEL_FIELD_NUMBER: builtins.int
-    RULE_FIELD_NUMBER: builtins.int
-    model: builtins.str
+    MODEL_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    model: _builtins.str
     """A model's id without its version, or a free label."""
-    @property
-    def rule(self) -> twinledger.v1.access_pb2.AccessRule:
+    @_builtins.property
+    def rule(self) -> _access_pb2.AccessRule:
         """The rule."""
 
     def __init__(
         self,
         *,
-        model: builtins.str = ...,
-        rule: twinledger.v1.access_pb2.AccessRule | None = ...,
+        model: _builtins.str = ...,
+        rule: _access_pb2.AccessRule | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["rule", b"rule"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["model", b"model", "rule", b"rule"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["rule", b"rule"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["model", b"model", "rule", b"rule"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FleetRule = FleetRule
+Global___FleetRule: _TypeAlias = FleetRule  # noqa: Y015
 
-@typing.final
-class GetFleetRulesRequest(google.protobuf.message.Message):
+@_typing.final
+class GetFleetRulesRequest(_message.Message):
     """Asks for a member's fleet rules."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    MEMBER_FIELD_NUMBER: builtins.int
-    member: builtins.str
+    MEMBER_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
     """The member."""
     def __init__(
         self,
         *,
-        member: builtins.str = ...,
+        member: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["member", b"member"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["member", b"member"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetFleetRulesRequest = GetFleetRulesRequest
+Global___GetFleetRulesRequest: _TypeAlias = GetFleetRulesRequest  # noqa: Y015
 
-@typing.final
-class GetFleetRulesResponse(google.protobuf.message.Message):
+@_typing.final
+class GetFleetRulesResponse(_message.Message):
     """A member's fleet rules."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RULES_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    RULES_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The height they were read at."""
-    @property
-    def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___FleetRule]:
+    @_builtins.property
+    def rules(self) -> _containers.RepeatedCompositeFieldContainer[Global___FleetRule]:
         """In the order of model, path, subject and effect."""
 
     def __init__(
         self,
         *,
-        rules: collections.abc.Iterable[global___FleetRule] | None = ...,
-        height: builtins.int = ...,
+        rules: _abc.Iterable[Global___FleetRule] | None = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "rules", b"rules"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "rules", b"rules"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetFleetRulesResponse = GetFleetRulesResponse
+Global___GetFleetRulesResponse: _TypeAlias = GetFleetRulesResponse  # noqa: Y015
 
-@typing.final
-class ExplainAccessRequest(google.protobuf.message.Message):
+@_typing.final
+class ExplainAccessRequest(_message.Message):
     """Asks which rule decides."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    IDENTITY_FIELD_NUMBER: builtins.int
-    PATH_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin's id."""
-    identity: builtins.str
+    identity: _builtins.str
     """The identity in question, member/name. Empty: the caller."""
-    path: builtins.str
+    path: _builtins.str
     """The path, as in AccessRule."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        identity: builtins.str = ...,
-        path: builtins.str = ...,
+        twin_id: _builtins.str = ...,
+        identity: _builtins.str = ...,
+        path: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["identity", b"identity", "path", b"path", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["identity", b"identity", "path", b"path", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ExplainAccessRequest = ExplainAccessRequest
+Global___ExplainAccessRequest: _TypeAlias = ExplainAccessRequest  # noqa: Y015
 
-@typing.final
-class AccessDecision(google.protobuf.message.Message):
+@_typing.final
+class AccessDecision(_message.Message):
     """One decision."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    PERMISSION_FIELD_NUMBER: builtins.int
-    ALLOWED_FIELD_NUMBER: builtins.int
-    GROUND_FIELD_NUMBER: builtins.int
-    RULE_FIELD_NUMBER: builtins.int
-    SIGN_OFFS_FIELD_NUMBER: builtins.int
-    FLEET_MODEL_FIELD_NUMBER: builtins.int
-    permission: twinledger.v1.access_pb2.Permission.ValueType
+    PERMISSION_FIELD_NUMBER: _builtins.int
+    ALLOWED_FIELD_NUMBER: _builtins.int
+    GROUND_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    SIGN_OFFS_FIELD_NUMBER: _builtins.int
+    FLEET_MODEL_FIELD_NUMBER: _builtins.int
+    permission: _access_pb2.Permission.ValueType
     """The permission in question."""
-    allowed: builtins.bool
+    allowed: _builtins.bool
     """Whether it is granted."""
-    ground: global___Ground.ValueType
+    ground: Global___Ground.ValueType
     """The reason."""
-    fleet_model: builtins.str
+    fleet_model: _builtins.str
     """Protocol 2. If `rule` is a fleet rule of the twin's owner: its model, as in FleetRule."""
-    @property
-    def rule(self) -> twinledger.v1.access_pb2.AccessRule:
+    @_builtins.property
+    def rule(self) -> _access_pb2.AccessRule:
         """The rule that decides; absent when none does."""
 
-    @property
-    def sign_offs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.access_pb2.SignOff]:
+    @_builtins.property
+    def sign_offs(self) -> _containers.RepeatedCompositeFieldContainer[_access_pb2.SignOff]:
         """The sign-offs that are needed in addition."""
 
     def __init__(
         self,
         *,
-        permission: twinledger.v1.access_pb2.Permission.ValueType = ...,
-        allowed: builtins.bool = ...,
-        ground: global___Ground.ValueType = ...,
-        rule: twinledger.v1.access_pb2.AccessRule | None = ...,
-        sign_offs: collections.abc.Iterable[twinledger.v1.access_pb2.SignOff] | None = ...,
-        fleet_model: builtins.str = ...,
+        permission: _access_pb2.Permission.ValueType = ...,
+        allowed: _builtins.bool = ...,
+        ground: Global___Ground.ValueType = ...,
+        rule: _access_pb2.AccessRule | None = ...,
+        sign_offs: _abc.Iterable[_access_pb2.SignOff] | None = ...,
+        fleet_model: _builtins.str = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["rule", b"rule"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["allowed", b"allowed", "fleet_model", b"fleet_model", "ground", b"ground", "permission", b"permission", "rule", b"rule", "sign_offs", b"sign_offs"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["rule", b"rule"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["allowed", b"allowed", "fleet_model", b"fleet_model", "ground", b"ground", "permission", b"permission", "rule", b"rule", "sign_offs", b"sign_offs"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AccessDecision = AccessDecision
+Global___AccessDecision: _TypeAlias = AccessDecision  # noqa: Y015
 
-@typing.final
-class ExplainAccessResponse(google.protobuf.message.Message):
+@_typing.final
+class ExplainAccessResponse(_message.Message):
     """The decisions, one for each permission."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    DECISIONS_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    DECISIONS_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The height at which they were decided."""
-    @property
-    def decisions(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___AccessDecision]:
+    @_builtins.property
+    def decisions(self) -> _containers.RepeatedCompositeFieldContainer[Global___AccessDecision]:
         """In the order of the permissions' numbers. PERMISSION_CORRECT is among them only under protocol
         2, and for a caller whose metadata names that version.
         """
@@ -1494,152 +1633,171 @@ class ExplainAccessResponse(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        decisions: collections.abc.Iterable[global___AccessDecision] | None = ...,
-        height: builtins.int = ...,
+        decisions: _abc.Iterable[Global___AccessDecision] | None = ...,
+        height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["decisions", b"decisions", "height", b"height"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["decisions", b"decisions", "height", b"height"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ExplainAccessResponse = ExplainAccessResponse
+Global___ExplainAccessResponse: _TypeAlias = ExplainAccessResponse  # noqa: Y015
 
-@typing.final
-class TwinMove(google.protobuf.message.Message):
+@_typing.final
+class TwinMove(_message.Message):
     """A transfer or a migration of a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    OWNER_FIELD_NUMBER: builtins.int
-    MODEL_FIELD_NUMBER: builtins.int
-    owner: builtins.str
+    OWNER_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    owner: _builtins.str
     """Its new owner. Empty: the same."""
-    model: builtins.str
+    model: _builtins.str
     """Its new model. Empty: the same."""
     def __init__(
         self,
         *,
-        owner: builtins.str = ...,
-        model: builtins.str = ...,
+        owner: _builtins.str = ...,
+        model: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["model", b"model", "owner", b"owner"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["model", b"model", "owner", b"owner"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TwinMove = TwinMove
+Global___TwinMove: _TypeAlias = TwinMove  # noqa: Y015
 
-@typing.final
-class GetTwinRulesRequest(google.protobuf.message.Message):
+@_typing.final
+class GetTwinRulesRequest(_message.Message):
     """Asks for the rules that bind a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    MIN_HEIGHT_FIELD_NUMBER: builtins.int
-    MOVES_FIELD_NUMBER: builtins.int
-    AS_WRITER_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: _builtins.int
+    MOVES_FIELD_NUMBER: _builtins.int
+    AS_WRITER_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    min_height: builtins.int
+    min_height: _builtins.int
     """Wait until this node has executed this height."""
-    as_writer: builtins.bool
+    as_writer: _builtins.bool
     """Also answer about a hidden twin, if one of its rules reads a series that the caller may record
     to, and fill `hidden_readers`.
     """
-    @property
-    def moves(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinMove]:
+    @_builtins.property
+    def moves(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinMove]:
         """Answer as if these had happened, in order; at most 8."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        min_height: builtins.int = ...,
-        moves: collections.abc.Iterable[global___TwinMove] | None = ...,
-        as_writer: builtins.bool = ...,
+        twin_id: _builtins.str = ...,
+        min_height: _builtins.int = ...,
+        moves: _abc.Iterable[Global___TwinMove] | None = ...,
+        as_writer: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["as_writer", b"as_writer", "min_height", b"min_height", "moves", b"moves", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["as_writer", b"as_writer", "min_height", b"min_height", "moves", b"moves", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTwinRulesRequest = GetTwinRulesRequest
+Global___GetTwinRulesRequest: _TypeAlias = GetTwinRulesRequest  # noqa: Y015
 
-@typing.final
-class FanOutProgress(google.protobuf.message.Message):
+@_typing.final
+class FanOutProgress(_message.Message):
     """How far a rule's last action on each related twin has come."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    DONE_FIELD_NUMBER: builtins.int
-    FAILED_FIELD_NUMBER: builtins.int
-    TOTAL_FIELD_NUMBER: builtins.int
-    FINISHED_FIELD_NUMBER: builtins.int
-    done: builtins.int
+    DONE_FIELD_NUMBER: _builtins.int
+    FAILED_FIELD_NUMBER: _builtins.int
+    TOTAL_FIELD_NUMBER: _builtins.int
+    FINISHED_FIELD_NUMBER: _builtins.int
+    done: _builtins.int
     """The twins on which it has acted."""
-    failed: builtins.int
+    failed: _builtins.int
     """The twins for which the action was refused."""
-    total: builtins.int
+    total: _builtins.int
     """The number of related twins when it fired."""
-    finished: builtins.bool
+    finished: _builtins.bool
     """Whether no twin is left."""
     def __init__(
         self,
         *,
-        done: builtins.int = ...,
-        failed: builtins.int = ...,
-        total: builtins.int = ...,
-        finished: builtins.bool = ...,
+        done: _builtins.int = ...,
+        failed: _builtins.int = ...,
+        total: _builtins.int = ...,
+        finished: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["done", b"done", "failed", b"failed", "finished", b"finished", "total", b"total"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["done", b"done", "failed", b"failed", "finished", b"finished", "total", b"total"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FanOutProgress = FanOutProgress
+Global___FanOutProgress: _TypeAlias = FanOutProgress  # noqa: Y015
 
-@typing.final
-class TwinRule(google.protobuf.message.Message):
+@_typing.final
+class TwinRule(_message.Message):
     """A version of a rule that binds a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    VERSION_FIELD_NUMBER: builtins.int
-    RECORD_FIELD_NUMBER: builtins.int
-    FOLLOWED_FIELD_NUMBER: builtins.int
-    PROGRESS_FIELD_NUMBER: builtins.int
-    version: builtins.str
+    VERSION_FIELD_NUMBER: _builtins.int
+    RECORD_FIELD_NUMBER: _builtins.int
+    FOLLOWED_FIELD_NUMBER: _builtins.int
+    PROGRESS_FIELD_NUMBER: _builtins.int
+    version: _builtins.str
     """Its name, such as maker/service@2."""
-    record: builtins.bytes
+    record: _builtins.bytes
     """Its canonical record in the state."""
-    followed: builtins.bool
+    followed: _builtins.bool
     """Whether it has followed the twin, and so binds it whatever the owner has accepted."""
-    @property
-    def progress(self) -> global___FanOutProgress:
+    @_builtins.property
+    def progress(self) -> Global___FanOutProgress:
         """Absent if it has not acted on each related twin, or the caller may not read the whole twin."""
 
     def __init__(
         self,
         *,
-        version: builtins.str = ...,
-        record: builtins.bytes = ...,
-        followed: builtins.bool = ...,
-        progress: global___FanOutProgress | None = ...,
+        version: _builtins.str = ...,
+        record: _builtins.bytes = ...,
+        followed: _builtins.bool = ...,
+        progress: Global___FanOutProgress | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["progress", b"progress"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["followed", b"followed", "progress", b"progress", "record", b"record", "version", b"version"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["progress", b"progress"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["followed", b"followed", "progress", b"progress", "record", b"record", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TwinRule = TwinRule
+Global___TwinRule: _TypeAlias = TwinRule  # noqa: Y015
 
-@typing.final
-class GetTwinRulesResponse(google.protobuf.message.Message):
+@_typing.final
+class GetTwinRulesResponse(_message.Message):
     """The rules that bind a twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RULES_FIELD_NUMBER: builtins.int
-    HEIGHT_FIELD_NUMBER: builtins.int
-    HIDDEN_READERS_FIELD_NUMBER: builtins.int
-    HAS_MORE_READERS_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    RULES_FIELD_NUMBER: _builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    HIDDEN_READERS_FIELD_NUMBER: _builtins.int
+    HAS_MORE_READERS_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """The height at which they were read."""
-    has_more_readers: builtins.bool
+    has_more_readers: _builtins.bool
     """Whether more relationships lead to this twin than were examined for that."""
-    @property
-    def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinRule]:
+    @_builtins.property
+    def rules(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinRule]:
         """In the order in which they run."""
 
-    @property
-    def hidden_readers(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinRule]:
+    @_builtins.property
+    def hidden_readers(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinRule]:
         """With `as_writer`: the rules of the hidden twins that have a rule which reads, through their
         relationship to this twin, a series that the caller may record to. Each is listed once.
         """
@@ -1647,11 +1805,15 @@ class GetTwinRulesResponse(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        rules: collections.abc.Iterable[global___TwinRule] | None = ...,
-        height: builtins.int = ...,
-        hidden_readers: collections.abc.Iterable[global___TwinRule] | None = ...,
-        has_more_readers: builtins.bool = ...,
+        rules: _abc.Iterable[Global___TwinRule] | None = ...,
+        height: _builtins.int = ...,
+        hidden_readers: _abc.Iterable[Global___TwinRule] | None = ...,
+        has_more_readers: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["has_more_readers", b"has_more_readers", "height", b"height", "hidden_readers", b"hidden_readers", "rules", b"rules"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_more_readers", b"has_more_readers", "height", b"height", "hidden_readers", b"hidden_readers", "rules", b"rules"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetTwinRulesResponse = GetTwinRulesResponse
+Global___GetTwinRulesResponse: _TypeAlias = GetTwinRulesResponse  # noqa: Y015

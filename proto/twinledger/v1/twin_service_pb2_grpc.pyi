@@ -3,295 +3,215 @@
 isort:skip_file
 Reading twins."""
 
-import abc
-import collections.abc
-import grpc
-import grpc.aio
-import twinledger.v1.twin_service_pb2
-import typing
+from collections import abc as _abc
+from grpc import aio as _aio
+from twinledger.v1 import twin_service_pb2 as _twin_service_pb2
+import abc as _abc_1
+import grpc as _grpc
+import sys
+import typing as _typing
 
-_T = typing.TypeVar("_T")
+if sys.version_info >= (3, 11):
+    from typing import Self as _Self
+else:
+    from typing_extensions import Self as _Self
 
-class _MaybeAsyncIterator(collections.abc.AsyncIterator[_T], collections.abc.Iterator[_T], metaclass=abc.ABCMeta): ...
+_T = _typing.TypeVar("_T")
 
-class _ServicerContext(grpc.ServicerContext, grpc.aio.ServicerContext):  # type: ignore[misc, type-arg]
+class _MaybeAsyncIterator(_abc.AsyncIterator[_T], _abc.Iterator[_T], metaclass=_abc_1.ABCMeta): ...
+
+class _ServicerContext(_grpc.ServicerContext, _aio.ServicerContext):  # type: ignore[misc, type-arg]
     ...
+
+GRPC_GENERATED_VERSION: str
+GRPC_VERSION: str
 
 class TwinServiceStub:
     """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
     it may read nothing is reported as not found.
     """
 
-    def __init__(self, channel: typing.Union[grpc.Channel, grpc.aio.Channel]) -> None: ...
-    GetTwin: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTwinRequest,
-        twinledger.v1.twin_service_pb2.GetTwinResponse,
-    ]
+    @_typing.overload
+    def __new__(cls, channel: _grpc.Channel) -> _Self: ...
+    @_typing.overload
+    def __new__(cls, channel: _aio.Channel) -> TwinServiceAsyncStub: ...
+    GetTwin: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.GetTwinRequest, _twin_service_pb2.GetTwinResponse]
     """One twin with its properties and outgoing relationships."""
-
-    GetTwinStream: grpc.StreamStreamMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTwinRequest,
-        twinledger.v1.twin_service_pb2.GetTwinResponse,
-    ]
+    GetTwinStream: _grpc.StreamStreamMultiCallable[_twin_service_pb2.GetTwinRequest, _twin_service_pb2.GetTwinResponse]
     """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
     checked and counted like a call with the stream's token, and the first error ends the stream.
     Nodes of release 1.1.0 and earlier lack it.
     """
-
-    GetTwins: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTwinsRequest,
-        twinledger.v1.twin_service_pb2.GetTwinsResponse,
-    ]
+    GetTwins: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.GetTwinsRequest, _twin_service_pb2.GetTwinsResponse]
     """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
     that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
     """
-
-    ListTwins: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.ListTwinsRequest,
-        twinledger.v1.twin_service_pb2.ListTwinsResponse,
-    ]
+    ListTwins: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.ListTwinsRequest, _twin_service_pb2.ListTwinsResponse]
     """Twins in the order of their ids, a page at a time."""
-
-    GetHistory: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetHistoryRequest,
-        twinledger.v1.twin_service_pb2.GetHistoryResponse,
-    ]
+    GetHistory: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.GetHistoryRequest, _twin_service_pb2.GetHistoryResponse]
     """A twin's updates in the order of its versions, a page at a time."""
-
-    GetTotals: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTotalsRequest,
-        twinledger.v1.twin_service_pb2.GetTotalsResponse,
-    ]
+    GetTotals: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.GetTotalsRequest, _twin_service_pb2.GetTotalsResponse]
     """The totals of a series over whole hours. They outlive the blocks that hold its samples."""
-
-    Trace: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.TraceRequest,
-        twinledger.v1.twin_service_pb2.TraceResponse,
-    ]
+    Trace: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.TraceRequest, _twin_service_pb2.TraceResponse]
     """Up to 1,000 twins upstream or downstream of a twin. A mirror answers larger questions."""
-
-    Watch: grpc.UnaryStreamMultiCallable[
-        twinledger.v1.twin_service_pb2.WatchRequest,
-        twinledger.v1.twin_service_pb2.WatchResponse,
-    ]
+    Watch: _grpc.UnaryStreamMultiCallable[_twin_service_pb2.WatchRequest, _twin_service_pb2.WatchResponse]
     """Every update from a cursor on, without gaps; never drops silently."""
-
-    GetAccess: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetAccessRequest,
-        twinledger.v1.twin_service_pb2.GetAccessResponse,
-    ]
+    GetAccess: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.GetAccessRequest, _twin_service_pb2.GetAccessResponse]
     """A twin's policy. A caller that may not administer the whole twin sees the rules about itself."""
-
-    ExplainAccess: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.ExplainAccessRequest,
-        twinledger.v1.twin_service_pb2.ExplainAccessResponse,
-    ]
+    ExplainAccess: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.ExplainAccessRequest, _twin_service_pb2.ExplainAccessResponse]
     """The rule that decides what an identity may do at a path of a twin. Asking about another
     identity needs the right to administer the whole twin, or to read everything.
     """
-
-    GetFleetRules: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetFleetRulesRequest,
-        twinledger.v1.twin_service_pb2.GetFleetRulesResponse,
-    ]
+    GetFleetRules: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.GetFleetRulesRequest, _twin_service_pb2.GetFleetRulesResponse]
     """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
-
-    GetTwinRules: grpc.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTwinRulesRequest,
-        twinledger.v1.twin_service_pb2.GetTwinRulesResponse,
-    ]
+    GetTwinRules: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.GetTwinRulesRequest, _twin_service_pb2.GetTwinRulesResponse]
     """The rules that act by themselves and bind a twin, now or after some transfers and migrations."""
 
-class TwinServiceAsyncStub:
+@_typing.type_check_only
+class TwinServiceAsyncStub(TwinServiceStub):
     """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
     it may read nothing is reported as not found.
     """
 
-    GetTwin: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTwinRequest,
-        twinledger.v1.twin_service_pb2.GetTwinResponse,
-    ]
+    def __init__(self, channel: _aio.Channel) -> None: ...
+    GetTwin: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.GetTwinRequest, _twin_service_pb2.GetTwinResponse]  # type: ignore[assignment]
     """One twin with its properties and outgoing relationships."""
-
-    GetTwinStream: grpc.aio.StreamStreamMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTwinRequest,
-        twinledger.v1.twin_service_pb2.GetTwinResponse,
-    ]
+    GetTwinStream: _aio.StreamStreamMultiCallable[_twin_service_pb2.GetTwinRequest, _twin_service_pb2.GetTwinResponse]  # type: ignore[assignment]
     """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
     checked and counted like a call with the stream's token, and the first error ends the stream.
     Nodes of release 1.1.0 and earlier lack it.
     """
-
-    GetTwins: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTwinsRequest,
-        twinledger.v1.twin_service_pb2.GetTwinsResponse,
-    ]
+    GetTwins: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.GetTwinsRequest, _twin_service_pb2.GetTwinsResponse]  # type: ignore[assignment]
     """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
     that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
     """
-
-    ListTwins: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.ListTwinsRequest,
-        twinledger.v1.twin_service_pb2.ListTwinsResponse,
-    ]
+    ListTwins: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.ListTwinsRequest, _twin_service_pb2.ListTwinsResponse]  # type: ignore[assignment]
     """Twins in the order of their ids, a page at a time."""
-
-    GetHistory: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetHistoryRequest,
-        twinledger.v1.twin_service_pb2.GetHistoryResponse,
-    ]
+    GetHistory: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.GetHistoryRequest, _twin_service_pb2.GetHistoryResponse]  # type: ignore[assignment]
     """A twin's updates in the order of its versions, a page at a time."""
-
-    GetTotals: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTotalsRequest,
-        twinledger.v1.twin_service_pb2.GetTotalsResponse,
-    ]
+    GetTotals: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.GetTotalsRequest, _twin_service_pb2.GetTotalsResponse]  # type: ignore[assignment]
     """The totals of a series over whole hours. They outlive the blocks that hold its samples."""
-
-    Trace: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.TraceRequest,
-        twinledger.v1.twin_service_pb2.TraceResponse,
-    ]
+    Trace: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.TraceRequest, _twin_service_pb2.TraceResponse]  # type: ignore[assignment]
     """Up to 1,000 twins upstream or downstream of a twin. A mirror answers larger questions."""
-
-    Watch: grpc.aio.UnaryStreamMultiCallable[
-        twinledger.v1.twin_service_pb2.WatchRequest,
-        twinledger.v1.twin_service_pb2.WatchResponse,
-    ]
+    Watch: _aio.UnaryStreamMultiCallable[_twin_service_pb2.WatchRequest, _twin_service_pb2.WatchResponse]  # type: ignore[assignment]
     """Every update from a cursor on, without gaps; never drops silently."""
-
-    GetAccess: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetAccessRequest,
-        twinledger.v1.twin_service_pb2.GetAccessResponse,
-    ]
+    GetAccess: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.GetAccessRequest, _twin_service_pb2.GetAccessResponse]  # type: ignore[assignment]
     """A twin's policy. A caller that may not administer the whole twin sees the rules about itself."""
-
-    ExplainAccess: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.ExplainAccessRequest,
-        twinledger.v1.twin_service_pb2.ExplainAccessResponse,
-    ]
+    ExplainAccess: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.ExplainAccessRequest, _twin_service_pb2.ExplainAccessResponse]  # type: ignore[assignment]
     """The rule that decides what an identity may do at a path of a twin. Asking about another
     identity needs the right to administer the whole twin, or to read everything.
     """
-
-    GetFleetRules: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetFleetRulesRequest,
-        twinledger.v1.twin_service_pb2.GetFleetRulesResponse,
-    ]
+    GetFleetRules: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.GetFleetRulesRequest, _twin_service_pb2.GetFleetRulesResponse]  # type: ignore[assignment]
     """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
-
-    GetTwinRules: grpc.aio.UnaryUnaryMultiCallable[
-        twinledger.v1.twin_service_pb2.GetTwinRulesRequest,
-        twinledger.v1.twin_service_pb2.GetTwinRulesResponse,
-    ]
+    GetTwinRules: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.GetTwinRulesRequest, _twin_service_pb2.GetTwinRulesResponse]  # type: ignore[assignment]
     """The rules that act by themselves and bind a twin, now or after some transfers and migrations."""
 
-class TwinServiceServicer(metaclass=abc.ABCMeta):
+class TwinServiceServicer(metaclass=_abc_1.ABCMeta):
     """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
     it may read nothing is reported as not found.
     """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetTwin(
         self,
-        request: twinledger.v1.twin_service_pb2.GetTwinRequest,
+        request: _twin_service_pb2.GetTwinRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTwinResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTwinResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.GetTwinResponse, _abc.Awaitable[_twin_service_pb2.GetTwinResponse]]:
         """One twin with its properties and outgoing relationships."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetTwinStream(
         self,
-        request_iterator: _MaybeAsyncIterator[twinledger.v1.twin_service_pb2.GetTwinRequest],
+        request_iterator: _MaybeAsyncIterator[_twin_service_pb2.GetTwinRequest],
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.twin_service_pb2.GetTwinResponse], collections.abc.AsyncIterator[twinledger.v1.twin_service_pb2.GetTwinResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_twin_service_pb2.GetTwinResponse], _abc.AsyncIterator[_twin_service_pb2.GetTwinResponse]]:
         """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
         checked and counted like a call with the stream's token, and the first error ends the stream.
         Nodes of release 1.1.0 and earlier lack it.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetTwins(
         self,
-        request: twinledger.v1.twin_service_pb2.GetTwinsRequest,
+        request: _twin_service_pb2.GetTwinsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTwinsResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTwinsResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.GetTwinsResponse, _abc.Awaitable[_twin_service_pb2.GetTwinsResponse]]:
         """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
         that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ListTwins(
         self,
-        request: twinledger.v1.twin_service_pb2.ListTwinsRequest,
+        request: _twin_service_pb2.ListTwinsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.ListTwinsResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.ListTwinsResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.ListTwinsResponse, _abc.Awaitable[_twin_service_pb2.ListTwinsResponse]]:
         """Twins in the order of their ids, a page at a time."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetHistory(
         self,
-        request: twinledger.v1.twin_service_pb2.GetHistoryRequest,
+        request: _twin_service_pb2.GetHistoryRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetHistoryResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetHistoryResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.GetHistoryResponse, _abc.Awaitable[_twin_service_pb2.GetHistoryResponse]]:
         """A twin's updates in the order of its versions, a page at a time."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetTotals(
         self,
-        request: twinledger.v1.twin_service_pb2.GetTotalsRequest,
+        request: _twin_service_pb2.GetTotalsRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTotalsResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTotalsResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.GetTotalsResponse, _abc.Awaitable[_twin_service_pb2.GetTotalsResponse]]:
         """The totals of a series over whole hours. They outlive the blocks that hold its samples."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def Trace(
         self,
-        request: twinledger.v1.twin_service_pb2.TraceRequest,
+        request: _twin_service_pb2.TraceRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.TraceResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.TraceResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.TraceResponse, _abc.Awaitable[_twin_service_pb2.TraceResponse]]:
         """Up to 1,000 twins upstream or downstream of a twin. A mirror answers larger questions."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def Watch(
         self,
-        request: twinledger.v1.twin_service_pb2.WatchRequest,
+        request: _twin_service_pb2.WatchRequest,
         context: _ServicerContext,
-    ) -> typing.Union[collections.abc.Iterator[twinledger.v1.twin_service_pb2.WatchResponse], collections.abc.AsyncIterator[twinledger.v1.twin_service_pb2.WatchResponse]]:
+    ) -> _typing.Union[_abc.Iterator[_twin_service_pb2.WatchResponse], _abc.AsyncIterator[_twin_service_pb2.WatchResponse]]:
         """Every update from a cursor on, without gaps; never drops silently."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetAccess(
         self,
-        request: twinledger.v1.twin_service_pb2.GetAccessRequest,
+        request: _twin_service_pb2.GetAccessRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetAccessResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetAccessResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.GetAccessResponse, _abc.Awaitable[_twin_service_pb2.GetAccessResponse]]:
         """A twin's policy. A caller that may not administer the whole twin sees the rules about itself."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def ExplainAccess(
         self,
-        request: twinledger.v1.twin_service_pb2.ExplainAccessRequest,
+        request: _twin_service_pb2.ExplainAccessRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.ExplainAccessResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.ExplainAccessResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.ExplainAccessResponse, _abc.Awaitable[_twin_service_pb2.ExplainAccessResponse]]:
         """The rule that decides what an identity may do at a path of a twin. Asking about another
         identity needs the right to administer the whole twin, or to read everything.
         """
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetFleetRules(
         self,
-        request: twinledger.v1.twin_service_pb2.GetFleetRulesRequest,
+        request: _twin_service_pb2.GetFleetRulesRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetFleetRulesResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetFleetRulesResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.GetFleetRulesResponse, _abc.Awaitable[_twin_service_pb2.GetFleetRulesResponse]]:
         """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
 
-    @abc.abstractmethod
+    @_abc_1.abstractmethod
     def GetTwinRules(
         self,
-        request: twinledger.v1.twin_service_pb2.GetTwinRulesRequest,
+        request: _twin_service_pb2.GetTwinRulesRequest,
         context: _ServicerContext,
-    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTwinRulesResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTwinRulesResponse]]:
+    ) -> _typing.Union[_twin_service_pb2.GetTwinRulesResponse, _abc.Awaitable[_twin_service_pb2.GetTwinRulesResponse]]:
         """The rules that act by themselves and bind a twin, now or after some transfers and migrations."""
 
-def add_TwinServiceServicer_to_server(servicer: TwinServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...
+def add_TwinServiceServicer_to_server(servicer: TwinServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -5,132 +5,153 @@ Typed values: the content of properties. See docs/formats for the canonical enco
 the agreed state, which is the project's own and not protobuf's.
 """
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class Value(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class Value(_message.Message):
     """One typed value. Exactly one kind is set."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NULL_VALUE_FIELD_NUMBER: builtins.int
-    BOOL_VALUE_FIELD_NUMBER: builtins.int
-    INT_VALUE_FIELD_NUMBER: builtins.int
-    DOUBLE_VALUE_FIELD_NUMBER: builtins.int
-    STRING_VALUE_FIELD_NUMBER: builtins.int
-    BYTES_VALUE_FIELD_NUMBER: builtins.int
-    TIMESTAMP_VALUE_FIELD_NUMBER: builtins.int
-    LIST_VALUE_FIELD_NUMBER: builtins.int
-    MAP_VALUE_FIELD_NUMBER: builtins.int
-    null_value: builtins.bool
+    NULL_VALUE_FIELD_NUMBER: _builtins.int
+    BOOL_VALUE_FIELD_NUMBER: _builtins.int
+    INT_VALUE_FIELD_NUMBER: _builtins.int
+    DOUBLE_VALUE_FIELD_NUMBER: _builtins.int
+    STRING_VALUE_FIELD_NUMBER: _builtins.int
+    BYTES_VALUE_FIELD_NUMBER: _builtins.int
+    TIMESTAMP_VALUE_FIELD_NUMBER: _builtins.int
+    LIST_VALUE_FIELD_NUMBER: _builtins.int
+    MAP_VALUE_FIELD_NUMBER: _builtins.int
+    null_value: _builtins.bool
     """The null value. The flag must be true."""
-    bool_value: builtins.bool
+    bool_value: _builtins.bool
     """True or false."""
-    int_value: builtins.int
+    int_value: _builtins.int
     """A signed 64-bit integer."""
-    double_value: builtins.float
+    double_value: _builtins.float
     """An IEEE 754 double. NaN and infinities are refused."""
-    string_value: builtins.str
+    string_value: _builtins.str
     """UTF-8 text."""
-    bytes_value: builtins.bytes
+    bytes_value: _builtins.bytes
     """Raw bytes."""
-    timestamp_value: builtins.int
+    timestamp_value: _builtins.int
     """A point in time: microseconds since 1970-01-01T00:00:00Z, leap seconds not counted."""
-    @property
-    def list_value(self) -> global___ListValue:
+    @_builtins.property
+    def list_value(self) -> Global___ListValue:
         """A list of values."""
 
-    @property
-    def map_value(self) -> global___MapValue:
+    @_builtins.property
+    def map_value(self) -> Global___MapValue:
         """A map from text to values."""
 
     def __init__(
         self,
         *,
-        null_value: builtins.bool = ...,
-        bool_value: builtins.bool = ...,
-        int_value: builtins.int = ...,
-        double_value: builtins.float = ...,
-        string_value: builtins.str = ...,
-        bytes_value: builtins.bytes = ...,
-        timestamp_value: builtins.int = ...,
-        list_value: global___ListValue | None = ...,
-        map_value: global___MapValue | None = ...,
+        null_value: _builtins.bool = ...,
+        bool_value: _builtins.bool = ...,
+        int_value: _builtins.int = ...,
+        double_value: _builtins.float = ...,
+        string_value: _builtins.str = ...,
+        bytes_value: _builtins.bytes = ...,
+        timestamp_value: _builtins.int = ...,
+        list_value: Global___ListValue | None = ...,
+        map_value: Global___MapValue | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["bool_value", b"bool_value", "bytes_value", b"bytes_value", "double_value", b"double_value", "int_value", b"int_value", "kind", b"kind", "list_value", b"list_value", "map_value", b"map_value", "null_value", b"null_value", "string_value", b"string_value", "timestamp_value", b"timestamp_value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["bool_value", b"bool_value", "bytes_value", b"bytes_value", "double_value", b"double_value", "int_value", b"int_value", "kind", b"kind", "list_value", b"list_value", "map_value", b"map_value", "null_value", b"null_value", "string_value", b"string_value", "timestamp_value", b"timestamp_value"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["null_value", "bool_value", "int_value", "double_value", "string_value", "bytes_value", "timestamp_value", "list_value", "map_value"] | None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["bool_value", b"bool_value", "bytes_value", b"bytes_value", "double_value", b"double_value", "int_value", b"int_value", "kind", b"kind", "list_value", b"list_value", "map_value", b"map_value", "null_value", b"null_value", "string_value", b"string_value", "timestamp_value", b"timestamp_value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bool_value", b"bool_value", "bytes_value", b"bytes_value", "double_value", b"double_value", "int_value", b"int_value", "kind", b"kind", "list_value", b"list_value", "map_value", b"map_value", "null_value", b"null_value", "string_value", b"string_value", "timestamp_value", b"timestamp_value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_kind: _TypeAlias = _typing.Literal["null_value", "bool_value", "int_value", "double_value", "string_value", "bytes_value", "timestamp_value", "list_value", "map_value"]  # noqa: Y015
+    _WhichOneofArgType_kind: _TypeAlias = _typing.Literal["kind", b"kind"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_kind) -> _WhichOneofReturnType_kind | None: ...
 
-global___Value = Value
+Global___Value: _TypeAlias = Value  # noqa: Y015
 
-@typing.final
-class ListValue(google.protobuf.message.Message):
+@_typing.final
+class ListValue(_message.Message):
     """A list of values, in order."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    ITEMS_FIELD_NUMBER: builtins.int
-    @property
-    def items(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Value]:
+    ITEMS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def items(self) -> _containers.RepeatedCompositeFieldContainer[Global___Value]:
         """The items."""
 
     def __init__(
         self,
         *,
-        items: collections.abc.Iterable[global___Value] | None = ...,
+        items: _abc.Iterable[Global___Value] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["items", b"items"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["items", b"items"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___ListValue = ListValue
+Global___ListValue: _TypeAlias = ListValue  # noqa: Y015
 
-@typing.final
-class MapValue(google.protobuf.message.Message):
+@_typing.final
+class MapValue(_message.Message):
     """A map. Not a protobuf map: signed bytes must have one order."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    ENTRIES_FIELD_NUMBER: builtins.int
-    @property
-    def entries(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___MapEntry]:
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___MapEntry]:
         """The entries, keys strictly ascending by their UTF-8 bytes."""
 
     def __init__(
         self,
         *,
-        entries: collections.abc.Iterable[global___MapEntry] | None = ...,
+        entries: _abc.Iterable[Global___MapEntry] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["entries", b"entries"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___MapValue = MapValue
+Global___MapValue: _TypeAlias = MapValue  # noqa: Y015
 
-@typing.final
-class MapEntry(google.protobuf.message.Message):
+@_typing.final
+class MapEntry(_message.Message):
     """One entry of a map."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    KEY_FIELD_NUMBER: builtins.int
-    VALUE_FIELD_NUMBER: builtins.int
-    key: builtins.str
+    KEY_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    key: _builtins.str
     """The key, UTF-8, 1 to 128 bytes."""
-    @property
-    def value(self) -> global___Value:
+    @_builtins.property
+    def value(self) -> Global___Value:
         """The value under the key."""
 
     def __init__(
         self,
         *,
-        key: builtins.str = ...,
-        value: global___Value | None = ...,
+        key: _builtins.str = ...,
+        value: Global___Value | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["key", b"key", "value", b"value"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___MapEntry = MapEntry
+Global___MapEntry: _TypeAlias = MapEntry  # noqa: Y015

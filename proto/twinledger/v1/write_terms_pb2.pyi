@@ -3,196 +3,218 @@
 isort:skip_file
 What a writer must know before it sends samples that may be private. See docs/private-series.md."""
 
-import builtins
-import collections.abc
-import google.protobuf.descriptor
-import google.protobuf.internal.containers
-import google.protobuf.message
-import typing
+from collections import abc as _abc
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
+import builtins as _builtins
+import sys
+import typing as _typing
 
-DESCRIPTOR: google.protobuf.descriptor.FileDescriptor
+if sys.version_info >= (3, 11):
+    from typing import TypeAlias as _TypeAlias, Never as _Never
+else:
+    from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
-@typing.final
-class NamedSeries(google.protobuf.message.Message):
+DESCRIPTOR: _descriptor.FileDescriptor
+
+@_typing.final
+class NamedSeries(_message.Message):
     """Some series of one twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    @property
-    def series(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def series(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The series."""
 
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: collections.abc.Iterable[builtins.str] | None = ...,
+        twin_id: _builtins.str = ...,
+        series: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["series", b"series", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["series", b"series", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___NamedSeries = NamedSeries
+Global___NamedSeries: _TypeAlias = NamedSeries  # noqa: Y015
 
-@typing.final
-class GetWriteTermsRequest(google.protobuf.message.Message):
+@_typing.final
+class GetWriteTermsRequest(_message.Message):
     """Asks for the terms of series, and for what has outdated earlier answers."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWINS_FIELD_NUMBER: builtins.int
-    BINDS_FIELD_NUMBER: builtins.int
-    CORRECTS_FIELD_NUMBER: builtins.int
-    CO_AUTHORS_FIELD_NUMBER: builtins.int
-    COLLECTIONS_FIELD_NUMBER: builtins.int
-    SINCE_FIELD_NUMBER: builtins.int
-    binds: builtins.bool
+    TWINS_FIELD_NUMBER: _builtins.int
+    BINDS_FIELD_NUMBER: _builtins.int
+    CORRECTS_FIELD_NUMBER: _builtins.int
+    CO_AUTHORS_FIELD_NUMBER: _builtins.int
+    COLLECTIONS_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    binds: _builtins.bool
     """Whether the caller means to make them private. If not, public series get empty terms."""
-    corrects: builtins.bool
+    corrects: _builtins.bool
     """Whether the refusals are for correcting, and not for writing."""
-    since: builtins.int
+    since: _builtins.int
     """The height of the last such answer."""
-    @property
-    def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___NamedSeries]:
+    @_builtins.property
+    def twins(self) -> _containers.RepeatedCompositeFieldContainer[Global___NamedSeries]:
         """At most 2,000 series in all."""
 
-    @property
-    def co_authors(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def co_authors(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The identities that will sign after the caller."""
 
-    @property
-    def collections(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def collections(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """At most 2,000 collections that the caller knows from earlier answers."""
 
     def __init__(
         self,
         *,
-        twins: collections.abc.Iterable[global___NamedSeries] | None = ...,
-        binds: builtins.bool = ...,
-        corrects: builtins.bool = ...,
-        co_authors: collections.abc.Iterable[builtins.str] | None = ...,
-        collections: collections.abc.Iterable[builtins.str] | None = ...,
-        since: builtins.int = ...,
+        twins: _abc.Iterable[Global___NamedSeries] | None = ...,
+        binds: _builtins.bool = ...,
+        corrects: _builtins.bool = ...,
+        co_authors: _abc.Iterable[_builtins.str] | None = ...,
+        collections: _abc.Iterable[_builtins.str] | None = ...,
+        since: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["binds", b"binds", "co_authors", b"co_authors", "collections", b"collections", "corrects", b"corrects", "since", b"since", "twins", b"twins"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["binds", b"binds", "co_authors", b"co_authors", "collections", b"collections", "corrects", b"corrects", "since", b"since", "twins", b"twins"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetWriteTermsRequest = GetWriteTermsRequest
+Global___GetWriteTermsRequest: _TypeAlias = GetWriteTermsRequest  # noqa: Y015
 
-@typing.final
-class GetWriteTermsResponse(google.protobuf.message.Message):
+@_typing.final
+class GetWriteTermsResponse(_message.Message):
     """The terms at one height, which includes all that was acknowledged before the call."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    HEIGHT_FIELD_NUMBER: builtins.int
-    TIME_US_FIELD_NUMBER: builtins.int
-    TWINS_FIELD_NUMBER: builtins.int
-    CHANGED_FIELD_NUMBER: builtins.int
-    ALL_CHANGED_FIELD_NUMBER: builtins.int
-    SUBJECTS_FIELD_NUMBER: builtins.int
-    height: builtins.int
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    TIME_US_FIELD_NUMBER: _builtins.int
+    TWINS_FIELD_NUMBER: _builtins.int
+    CHANGED_FIELD_NUMBER: _builtins.int
+    ALL_CHANGED_FIELD_NUMBER: _builtins.int
+    SUBJECTS_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
     """That height: the `as_of` of a segment."""
-    time_us: builtins.int
+    time_us: _builtins.int
     """The earliest time that the next block can have; microseconds since 1970."""
-    all_changed: builtins.bool
+    all_changed: _builtins.bool
     """Whether any twin of them may have changed."""
-    @property
-    def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinWriteTerms]:
+    @_builtins.property
+    def twins(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinWriteTerms]:
         """One for each twin of the request."""
 
-    @property
-    def changed(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def changed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The numbers of the twins of `collections` that changed above `since`."""
 
-    @property
-    def subjects(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def subjects(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The readers that would stand for the caller."""
 
     def __init__(
         self,
         *,
-        height: builtins.int = ...,
-        time_us: builtins.int = ...,
-        twins: collections.abc.Iterable[global___TwinWriteTerms] | None = ...,
-        changed: collections.abc.Iterable[builtins.int] | None = ...,
-        all_changed: builtins.bool = ...,
-        subjects: collections.abc.Iterable[builtins.str] | None = ...,
+        height: _builtins.int = ...,
+        time_us: _builtins.int = ...,
+        twins: _abc.Iterable[Global___TwinWriteTerms] | None = ...,
+        changed: _abc.Iterable[_builtins.int] | None = ...,
+        all_changed: _builtins.bool = ...,
+        subjects: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["all_changed", b"all_changed", "changed", b"changed", "height", b"height", "subjects", b"subjects", "time_us", b"time_us", "twins", b"twins"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["all_changed", b"all_changed", "changed", b"changed", "height", b"height", "subjects", b"subjects", "time_us", b"time_us", "twins", b"twins"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___GetWriteTermsResponse = GetWriteTermsResponse
+Global___GetWriteTermsResponse: _TypeAlias = GetWriteTermsResponse  # noqa: Y015
 
-@typing.final
-class TwinWriteTerms(google.protobuf.message.Message):
+@_typing.final
+class TwinWriteTerms(_message.Message):
     """The terms of some series of one twin."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    NUMBER_FIELD_NUMBER: builtins.int
-    UNTIL_US_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    number: builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    UNTIL_US_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    number: _builtins.int
     """Its number; 0 if it has none."""
-    until_us: builtins.int
+    until_us: _builtins.int
     """When the next of its access rules expires; 0: never. A transaction must expire before."""
-    @property
-    def series(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SeriesWriteTerms]:
+    @_builtins.property
+    def series(self) -> _containers.RepeatedCompositeFieldContainer[Global___SeriesWriteTerms]:
         """One for each series of the request."""
 
     def __init__(
         self,
         *,
-        number: builtins.int = ...,
-        until_us: builtins.int = ...,
-        series: collections.abc.Iterable[global___SeriesWriteTerms] | None = ...,
+        number: _builtins.int = ...,
+        until_us: _builtins.int = ...,
+        series: _abc.Iterable[Global___SeriesWriteTerms] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["number", b"number", "series", b"series", "until_us", b"until_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "series", b"series", "until_us", b"until_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___TwinWriteTerms = TwinWriteTerms
+Global___TwinWriteTerms: _TypeAlias = TwinWriteTerms  # noqa: Y015
 
-@typing.final
-class SeriesWriteTerms(google.protobuf.message.Message):
+@_typing.final
+class SeriesWriteTerms(_message.Message):
     """The terms of one series. A caller without any right to it gets only `is_private`, `gone_us`, and a
     `next` with the refusal.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IS_PRIVATE_FIELD_NUMBER: builtins.int
-    NUMBER_FIELD_NUMBER: builtins.int
-    BINDINGS_FIELD_NUMBER: builtins.int
-    NEXT_FIELD_NUMBER: builtins.int
-    MANAGES_FIELD_NUMBER: builtins.int
-    RESTRICTED_FIELD_NUMBER: builtins.int
-    HAS_PUBLIC_FIELD_NUMBER: builtins.int
-    RESEMBLES_FIELD_NUMBER: builtins.int
-    GONE_US_FIELD_NUMBER: builtins.int
-    is_private: builtins.bool
+    IS_PRIVATE_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    BINDINGS_FIELD_NUMBER: _builtins.int
+    NEXT_FIELD_NUMBER: _builtins.int
+    MANAGES_FIELD_NUMBER: _builtins.int
+    RESTRICTED_FIELD_NUMBER: _builtins.int
+    HAS_PUBLIC_FIELD_NUMBER: _builtins.int
+    RESEMBLES_FIELD_NUMBER: _builtins.int
+    GONE_US_FIELD_NUMBER: _builtins.int
+    is_private: _builtins.bool
     """Whether it takes no public samples."""
-    number: builtins.int
+    number: _builtins.int
     """Its number, if it has bindings."""
-    manages: builtins.bool
+    manages: _builtins.bool
     """With `next`: whether the authors manage the series."""
-    restricted: builtins.bool
+    restricted: _builtins.bool
     """With `next`: whether the owner has erased or unshared a series of the twin."""
-    has_public: builtins.bool
+    has_public: _builtins.bool
     """With `next`: whether the series has public samples."""
-    resembles: builtins.str
+    resembles: _builtins.str
     """With `next`: a private series of the twin whose name differs only in case or separators."""
-    @property
-    def bindings(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___BindingWriteTerms]:
+    @_builtins.property
+    def bindings(self) -> _containers.RepeatedCompositeFieldContainer[Global___BindingWriteTerms]:
         """Its bindings, by their numbers."""
 
-    @property
-    def next(self) -> global___BindingWriteTerms:
+    @_builtins.property
+    def next(self) -> Global___BindingWriteTerms:
         """Without a current binding: the terms of a new one. Its readers are the twin's default, if any,
         and can have `custodian`.
         """
 
-    @property
-    def gone_us(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+    @_builtins.property
+    def gone_us(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """For a caller that gets no bindings: the beginning and the end of each period that is erased or
         has expired, ascending. Its outbox must destroy the readings that it could not deliver.
         """
@@ -200,295 +222,338 @@ class SeriesWriteTerms(google.protobuf.message.Message):
     def __init__(
         self,
         *,
-        is_private: builtins.bool = ...,
-        number: builtins.int = ...,
-        bindings: collections.abc.Iterable[global___BindingWriteTerms] | None = ...,
-        next: global___BindingWriteTerms | None = ...,
-        manages: builtins.bool = ...,
-        restricted: builtins.bool = ...,
-        has_public: builtins.bool = ...,
-        resembles: builtins.str = ...,
-        gone_us: collections.abc.Iterable[builtins.int] | None = ...,
+        is_private: _builtins.bool = ...,
+        number: _builtins.int = ...,
+        bindings: _abc.Iterable[Global___BindingWriteTerms] | None = ...,
+        next: Global___BindingWriteTerms | None = ...,
+        manages: _builtins.bool = ...,
+        restricted: _builtins.bool = ...,
+        has_public: _builtins.bool = ...,
+        resembles: _builtins.str = ...,
+        gone_us: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["next", b"next"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["bindings", b"bindings", "gone_us", b"gone_us", "has_public", b"has_public", "is_private", b"is_private", "manages", b"manages", "next", b"next", "number", b"number", "resembles", b"resembles", "restricted", b"restricted"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["next", b"next"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bindings", b"bindings", "gone_us", b"gone_us", "has_public", b"has_public", "is_private", b"is_private", "manages", b"manages", "next", b"next", "number", b"number", "resembles", b"resembles", "restricted", b"restricted"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___SeriesWriteTerms = SeriesWriteTerms
+Global___SeriesWriteTerms: _TypeAlias = SeriesWriteTerms  # noqa: Y015
 
-@typing.final
-class BindingWriteTerms(google.protobuf.message.Message):
+@_typing.final
+class BindingWriteTerms(_message.Message):
     """A binding, as docs/formats/protocol-3.md defines it, with its terms for the next block."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    OWNER_FIELD_NUMBER: builtins.int
-    READERS_FIELD_NUMBER: builtins.int
-    KEEP_DAYS_FIELD_NUMBER: builtins.int
-    FROM_US_FIELD_NUMBER: builtins.int
-    TO_US_FIELD_NUMBER: builtins.int
-    CLOSED_FIELD_NUMBER: builtins.int
-    SOLD_FIELD_NUMBER: builtins.int
-    ERASED_FIELD_NUMBER: builtins.int
-    REOPENED_US_FIELD_NUMBER: builtins.int
-    MODEL_FIELD_NUMBER: builtins.int
-    REFUSAL_FIELD_NUMBER: builtins.int
-    NAMED_FIELD_NUMBER: builtins.int
-    owner: builtins.str
+    OWNER_FIELD_NUMBER: _builtins.int
+    READERS_FIELD_NUMBER: _builtins.int
+    KEEP_DAYS_FIELD_NUMBER: _builtins.int
+    FROM_US_FIELD_NUMBER: _builtins.int
+    TO_US_FIELD_NUMBER: _builtins.int
+    CLOSED_FIELD_NUMBER: _builtins.int
+    SOLD_FIELD_NUMBER: _builtins.int
+    ERASED_FIELD_NUMBER: _builtins.int
+    REOPENED_US_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    REFUSAL_FIELD_NUMBER: _builtins.int
+    NAMED_FIELD_NUMBER: _builtins.int
+    owner: _builtins.str
     """The owner of its collection."""
-    keep_days: builtins.int
+    keep_days: _builtins.int
     """The retention of its collection."""
-    from_us: builtins.int
+    from_us: _builtins.int
     """The beginning of its period."""
-    to_us: builtins.int
+    to_us: _builtins.int
     """The end of its period."""
-    closed: builtins.bool
+    closed: _builtins.bool
     """Whether it takes nothing any more."""
-    sold: builtins.bool
+    sold: _builtins.bool
     """Whether its twin was transferred."""
-    erased: builtins.int
+    erased: _builtins.int
     """The height that erased it, or 0."""
-    reopened_us: builtins.int
+    reopened_us: _builtins.int
     """If it follows an erased binding: the time of the block that made it, if the node has that."""
-    model: builtins.str
+    model: _builtins.str
     """The registered model that its samples must fit; empty if none."""
-    refusal: builtins.str
+    refusal: _builtins.str
     """The error code for the authors' samples; empty if they count."""
-    @property
-    def readers(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def readers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The readers of its collection."""
 
-    @property
-    def named(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+    @_builtins.property
+    def named(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The readers as they were named, if one of them is `custodian`."""
 
     def __init__(
         self,
         *,
-        owner: builtins.str = ...,
-        readers: collections.abc.Iterable[builtins.str] | None = ...,
-        keep_days: builtins.int = ...,
-        from_us: builtins.int = ...,
-        to_us: builtins.int = ...,
-        closed: builtins.bool = ...,
-        sold: builtins.bool = ...,
-        erased: builtins.int = ...,
-        reopened_us: builtins.int = ...,
-        model: builtins.str = ...,
-        refusal: builtins.str = ...,
-        named: collections.abc.Iterable[builtins.str] | None = ...,
+        owner: _builtins.str = ...,
+        readers: _abc.Iterable[_builtins.str] | None = ...,
+        keep_days: _builtins.int = ...,
+        from_us: _builtins.int = ...,
+        to_us: _builtins.int = ...,
+        closed: _builtins.bool = ...,
+        sold: _builtins.bool = ...,
+        erased: _builtins.int = ...,
+        reopened_us: _builtins.int = ...,
+        model: _builtins.str = ...,
+        refusal: _builtins.str = ...,
+        named: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["closed", b"closed", "erased", b"erased", "from_us", b"from_us", "keep_days", b"keep_days", "model", b"model", "named", b"named", "owner", b"owner", "readers", b"readers", "refusal", b"refusal", "reopened_us", b"reopened_us", "sold", b"sold", "to_us", b"to_us"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["closed", b"closed", "erased", b"erased", "from_us", b"from_us", "keep_days", b"keep_days", "model", b"model", "named", b"named", "owner", b"owner", "readers", b"readers", "refusal", b"refusal", "reopened_us", b"reopened_us", "sold", b"sold", "to_us", b"to_us"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___BindingWriteTerms = BindingWriteTerms
+Global___BindingWriteTerms: _TypeAlias = BindingWriteTerms  # noqa: Y015
 
-@typing.final
-class FindBlindRulesRequest(google.protobuf.message.Message):
+@_typing.final
+class FindBlindRulesRequest(_message.Message):
     """Asks which rules would read a private series after some operations of the caller."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    OPERATIONS_FIELD_NUMBER: builtins.int
-    @property
-    def operations(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+    OPERATIONS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def operations(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Serialized operations: CreateTwin, BindSeries, SetPrivateModel, AddRule and AcceptRule."""
 
     def __init__(
         self,
         *,
-        operations: collections.abc.Iterable[builtins.bytes] | None = ...,
+        operations: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["operations", b"operations"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["operations", b"operations"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FindBlindRulesRequest = FindBlindRulesRequest
+Global___FindBlindRulesRequest: _TypeAlias = FindBlindRulesRequest  # noqa: Y015
 
-@typing.final
-class FindBlindRulesResponse(google.protobuf.message.Message):
+@_typing.final
+class FindBlindRulesResponse(_message.Message):
     """The rules that would not see the samples of a series that they read."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    RULES_FIELD_NUMBER: builtins.int
-    IS_PARTIAL_FIELD_NUMBER: builtins.int
-    is_partial: builtins.bool
+    RULES_FIELD_NUMBER: _builtins.int
+    IS_PARTIAL_FIELD_NUMBER: _builtins.int
+    is_partial: _builtins.bool
     """Whether there were too many twins to look at all."""
-    @property
-    def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___BlindRule]:
+    @_builtins.property
+    def rules(self) -> _containers.RepeatedCompositeFieldContainer[Global___BlindRule]:
         """Ascending by operation, rule and series."""
 
     def __init__(
         self,
         *,
-        rules: collections.abc.Iterable[global___BlindRule] | None = ...,
-        is_partial: builtins.bool = ...,
+        rules: _abc.Iterable[Global___BlindRule] | None = ...,
+        is_partial: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["is_partial", b"is_partial", "rules", b"rules"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_partial", b"is_partial", "rules", b"rules"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FindBlindRulesResponse = FindBlindRulesResponse
+Global___FindBlindRulesResponse: _TypeAlias = FindBlindRulesResponse  # noqa: Y015
 
-@typing.final
-class BlindRule(google.protobuf.message.Message):
+@_typing.final
+class BlindRule(_message.Message):
     """A rule, and a series that it would not see."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    OPERATION_FIELD_NUMBER: builtins.int
-    RULE_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    operation: builtins.int
+    OPERATION_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    operation: _builtins.int
     """The operation that causes it, counted from 0."""
-    rule: builtins.str
+    rule: _builtins.str
     """The rule's version, such as maker/cold@1."""
-    series: builtins.str
+    series: _builtins.str
     """The series."""
     def __init__(
         self,
         *,
-        operation: builtins.int = ...,
-        rule: builtins.str = ...,
-        series: builtins.str = ...,
+        operation: _builtins.int = ...,
+        rule: _builtins.str = ...,
+        series: _builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["operation", b"operation", "rule", b"rule", "series", b"series"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["operation", b"operation", "rule", b"rule", "series", b"series"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___BlindRule = BlindRule
+Global___BlindRule: _TypeAlias = BlindRule  # noqa: Y015
 
-@typing.final
-class FindSegmentRequest(google.protobuf.message.Message):
+@_typing.final
+class FindSegmentRequest(_message.Message):
     """Asks what became of a segment's transaction, which the nodes may have forgotten."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    COLLECTION_FIELD_NUMBER: builtins.int
-    DAY_FIELD_NUMBER: builtins.int
-    TRANSACTION_ID_FIELD_NUMBER: builtins.int
-    AFTER_HEIGHT_FIELD_NUMBER: builtins.int
-    collection: builtins.str
+    COLLECTION_FIELD_NUMBER: _builtins.int
+    DAY_FIELD_NUMBER: _builtins.int
+    TRANSACTION_ID_FIELD_NUMBER: _builtins.int
+    AFTER_HEIGHT_FIELD_NUMBER: _builtins.int
+    collection: _builtins.str
     """The segment's collection."""
-    day: builtins.int
+    day: _builtins.int
     """Its day."""
-    transaction_id: builtins.bytes
+    transaction_id: _builtins.bytes
     """The transaction's id, 32 bytes."""
-    after_height: builtins.int
+    after_height: _builtins.int
     """A height from before it was signed."""
     def __init__(
         self,
         *,
-        collection: builtins.str = ...,
-        day: builtins.int = ...,
-        transaction_id: builtins.bytes = ...,
-        after_height: builtins.int = ...,
+        collection: _builtins.str = ...,
+        day: _builtins.int = ...,
+        transaction_id: _builtins.bytes = ...,
+        after_height: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_height", b"after_height", "collection", b"collection", "day", b"day", "transaction_id", b"transaction_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_height", b"after_height", "collection", b"collection", "day", b"day", "transaction_id", b"transaction_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FindSegmentRequest = FindSegmentRequest
+Global___FindSegmentRequest: _TypeAlias = FindSegmentRequest  # noqa: Y015
 
-@typing.final
-class FindSegmentResponse(google.protobuf.message.Message):
+@_typing.final
+class FindSegmentResponse(_message.Message):
     """The answer, which includes all that was acknowledged before the call."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    IS_COMMITTED_FIELD_NUMBER: builtins.int
-    is_committed: builtins.bool
+    IS_COMMITTED_FIELD_NUMBER: _builtins.int
+    is_committed: _builtins.bool
     """Whether the day has a segment of that transaction."""
     def __init__(
         self,
         *,
-        is_committed: builtins.bool = ...,
+        is_committed: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["is_committed", b"is_committed"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_committed", b"is_committed"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FindSegmentResponse = FindSegmentResponse
+Global___FindSegmentResponse: _TypeAlias = FindSegmentResponse  # noqa: Y015
 
-@typing.final
-class FindOpenLegsRequest(google.protobuf.message.Message):
+@_typing.final
+class FindOpenLegsRequest(_message.Message):
     """Asks whether samples would reach the giver of a twin's first hand-over, though an earlier owner
     had the twin at their time.
     """
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    LEGS_FIELD_NUMBER: builtins.int
-    @property
-    def legs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___AskedLeg]:
+    LEGS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def legs(self) -> _containers.RepeatedCompositeFieldContainer[Global___AskedLeg]:
         """At most 2,000."""
 
     def __init__(
         self,
         *,
-        legs: collections.abc.Iterable[global___AskedLeg] | None = ...,
+        legs: _abc.Iterable[Global___AskedLeg] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["legs", b"legs"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["legs", b"legs"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FindOpenLegsRequest = FindOpenLegsRequest
+Global___FindOpenLegsRequest: _TypeAlias = FindOpenLegsRequest  # noqa: Y015
 
-@typing.final
-class AskedLeg(google.protobuf.message.Message):
+@_typing.final
+class AskedLeg(_message.Message):
     """A binding that is to get samples."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    TWIN_ID_FIELD_NUMBER: builtins.int
-    SERIES_FIELD_NUMBER: builtins.int
-    BINDING_FIELD_NUMBER: builtins.int
-    EARLIEST_US_FIELD_NUMBER: builtins.int
-    twin_id: builtins.str
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    SERIES_FIELD_NUMBER: _builtins.int
+    BINDING_FIELD_NUMBER: _builtins.int
+    EARLIEST_US_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
     """The twin."""
-    series: builtins.str
+    series: _builtins.str
     """The series."""
-    binding: builtins.int
+    binding: _builtins.int
     """The binding's number."""
-    earliest_us: builtins.int
+    earliest_us: _builtins.int
     """The earliest time of those samples; microseconds since 1970."""
     def __init__(
         self,
         *,
-        twin_id: builtins.str = ...,
-        series: builtins.str = ...,
-        binding: builtins.int = ...,
-        earliest_us: builtins.int = ...,
+        twin_id: _builtins.str = ...,
+        series: _builtins.str = ...,
+        binding: _builtins.int = ...,
+        earliest_us: _builtins.int = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["binding", b"binding", "earliest_us", b"earliest_us", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["binding", b"binding", "earliest_us", b"earliest_us", "series", b"series", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___AskedLeg = AskedLeg
+Global___AskedLeg: _TypeAlias = AskedLeg  # noqa: Y015
 
-@typing.final
-class FindOpenLegsResponse(google.protobuf.message.Message):
+@_typing.final
+class FindOpenLegsResponse(_message.Message):
     """The answer, which includes all that was acknowledged before the call."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    LEGS_FIELD_NUMBER: builtins.int
-    @property
-    def legs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___OpenLeg]:
+    LEGS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def legs(self) -> _containers.RepeatedCompositeFieldContainer[Global___OpenLeg]:
         """One for each of the first legs of the request, and at least one. Ask again for the rest."""
 
     def __init__(
         self,
         *,
-        legs: collections.abc.Iterable[global___OpenLeg] | None = ...,
+        legs: _abc.Iterable[Global___OpenLeg] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["legs", b"legs"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["legs", b"legs"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___FindOpenLegsResponse = FindOpenLegsResponse
+Global___FindOpenLegsResponse: _TypeAlias = FindOpenLegsResponse  # noqa: Y015
 
-@typing.final
-class OpenLeg(google.protobuf.message.Message):
+@_typing.final
+class OpenLeg(_message.Message):
     """The samples that must not go into a binding."""
 
-    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+    DESCRIPTOR: _descriptor.Descriptor
 
-    BEFORE_US_FIELD_NUMBER: builtins.int
-    IS_CERTAIN_FIELD_NUMBER: builtins.int
-    before_us: builtins.int
+    BEFORE_US_FIELD_NUMBER: _builtins.int
+    IS_CERTAIN_FIELD_NUMBER: _builtins.int
+    before_us: _builtins.int
     """Those before this time. For a caller that gets no terms of the binding, that is all."""
-    is_certain: builtins.bool
+    is_certain: _builtins.bool
     """Whether the giver bought the twin then. False: the node's receipts do not tell."""
     def __init__(
         self,
         *,
-        before_us: builtins.int = ...,
-        is_certain: builtins.bool = ...,
+        before_us: _builtins.int = ...,
+        is_certain: _builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["before_us", b"before_us", "is_certain", b"is_certain"]) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["before_us", b"before_us", "is_certain", b"is_certain"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-global___OpenLeg = OpenLeg
+Global___OpenLeg: _TypeAlias = OpenLeg  # noqa: Y015

@@ -145,7 +145,7 @@ def _run(folder: Path, *arguments: str | Path) -> Run:
                 family = [process, *process.children()]
                 peak = max(peak, sum(each.memory_info().rss for each in family))
                 child.wait(_SAMPLING_S)
-            except (psutil.Error, subprocess.TimeoutExpired):
+            except psutil.Error, subprocess.TimeoutExpired:
                 continue
     if child.returncode:
         raise click.ClickException(f"{command} failed")

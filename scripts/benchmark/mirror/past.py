@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from functools import partial
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain
 from scripts.benchmark.parts.proofs import NAMES, PER_TRANSACTION, certified_builder, four_members
@@ -35,8 +35,6 @@ from twinledger.mirror.reading.view import View
 from twinledger.v1.operation_pb2 import Operation
 
 from .parts import Figure, Setting
-
-Item = TypeVar("Item")
 
 UPDATES_AMONG: Final = {1_000: 200, 10_000: 100_000, 20_000: 200}
 _TWIN: Final = "pack-0"
@@ -149,7 +147,7 @@ def _time_us(height: int) -> int:
     return TIME_US + height * BLOCK_US
 
 
-def batches(items: Iterable[Item], size: int) -> Iterator[list[Item]]:
+def batches[Item](items: Iterable[Item], size: int) -> Iterator[list[Item]]:
     """Yields the items in lists of a size."""
     rest = iter(items)
     return iter(lambda: list(islice(rest, size)), [])

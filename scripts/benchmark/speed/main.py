@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -16,8 +16,6 @@ from scripts.benchmark.speed import catch_up, growth, tables
 from scripts.benchmark.speed.results import Results
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import cometbft, etcd, ledger
-
-Function = TypeVar("Function", bound=Callable[..., Any])
 
 TWINS: Final = "10000,100000"
 _OTHERS: Final = {"etcd": (1, 256), "etcd-lean": (1, 256, 1024), "cometbft": (1, 256, 2048)}
@@ -74,7 +72,9 @@ def _parts(text: str) -> tuple[str, ...]:
     return names
 
 
-def _list_option(name: str, default: str, text: str) -> Callable[[Function], Function]:
+def _list_option[Function: Callable[..., Any]](
+    name: str, default: str, text: str
+) -> Callable[[Function], Function]:
     return click.option(
         name, default=default, type=numbers, metavar="N,...", show_default=bool(default), help=text
     )

@@ -154,7 +154,9 @@ class Results:
 
     def add_catch_up(self, rates: CatchUp) -> None:
         """Adds a run of catching up. Of each rate, the highest is kept."""
-        self.catch_up = CatchUp(*map(max, astuple(rates), astuple(self.catch_up or rates)))
+        self.catch_up = CatchUp(
+            *map(max, astuple(rates), astuple(self.catch_up or rates), strict=False)
+        )
 
     @classmethod
     def load(cls, file: Path) -> Self:

@@ -104,7 +104,7 @@ class Side:
             raise WorkerFailed(f"the benchmark failed with {self.name}; see above")
         return json.loads(output)
 
-    def turns(self, count: int, *arguments: object) -> Generator[Any, None, None]:
+    def turns(self, count: int, *arguments: object) -> Generator[Any]:
         """Runs a command of ``worker``, and yields the answer of each of its turns.
 
         Raises:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from scripts.benchmark.links import Links
 from tests.support.nodes.accounts import WITHIN_S
@@ -32,10 +32,8 @@ FILE = os.urandom(4 * CHUNK_BYTES + 7)
 TRAILING = 5
 """The blocks before a snapshot that a faulty holder still sends one by one."""
 
-Result = TypeVar("Result")
 
-
-def until(condition: Callable[[], Result]) -> Result:
+def until[Result](condition: Callable[[], Result]) -> Result:
     """Returns the first true result. A node that is not ready yet may refuse meanwhile."""
     deadline = time.monotonic() + WITHIN_S
     while True:

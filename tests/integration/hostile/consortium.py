@@ -10,7 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from tests.support.nodes.single_node import free_address
 from twinledger.client import Identity, Ledger, Profile, connect
@@ -29,7 +29,6 @@ from twinledger.node.configuration import load
 from twinledger.node.running import RunningNode
 from twinledger.storage.folder.data_folder import DataFolder
 
-T = TypeVar("T")
 HONEST = ("a", "b", "c")
 HOSTILE = "h"
 PATIENCE_S = 90
@@ -171,7 +170,7 @@ class Consortium:
             self._thread.join(30)
             self.loop.close()
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Runs a coroutine in the nodes' loop and returns its result."""
         return asyncio.run_coroutine_threadsafe(work, self.loop).result(PATIENCE_S)
 
@@ -195,7 +194,7 @@ class Consortium:
         up = tuple(node for node in trusted.nodes if node.node_id != node_id_of(HOSTILE))
         return replace(trusted, nodes=up)
 
-    def as_client(self, work: Callable[[Ledger], Awaitable[T]], member: str = "a") -> T:
+    def as_client[T](self, work: Callable[[Ledger], Awaitable[T]], member: str = "a") -> T:
         """Runs `work` with a client of the honest nodes, as a member's admin."""
         admin, profile = self.admins[member], self.profile
 

@@ -84,7 +84,7 @@ def _time(row: Row) -> datetime | int:
     try:
         time = datetime.fromisoformat(row.at or _ANY_TIME)
         return time.replace(tzinfo=ZoneInfo(row.zone)) if row.zone and not time.tzinfo else time
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         raise InexpressibleError from None
 
 

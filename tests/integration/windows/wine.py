@@ -17,7 +17,7 @@ from tests.support.installations import without_settings
 from twinledger.files import platform
 
 ROOT = Path(__file__).resolve().parents[3]
-PYTHON = "3.11"
+PYTHON = (ROOT / ".python-version").read_text().strip()
 PROGRAMS = {
     "wine": "sudo apt-get install wine wine64",
     "ld": "sudo apt-get install binutils",

@@ -3,15 +3,15 @@
 import asyncio
 import functools
 from collections.abc import Callable, Coroutine
-from typing import Any, ParamSpec
-
-Parameters = ParamSpec("Parameters")
+from typing import Any
 
 GIVE_UP_SECONDS = 60
 POLL_SECONDS = 0.01
 
 
-def looped(test: Callable[Parameters, Coroutine[Any, Any, None]]) -> Callable[Parameters, None]:
+def looped[**Parameters](
+    test: Callable[Parameters, Coroutine[Any, Any, None]],
+) -> Callable[Parameters, None]:
     """The test as a plain function, with a deadline far beyond what it needs."""
 
     @functools.wraps(test)

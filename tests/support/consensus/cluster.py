@@ -8,7 +8,7 @@ A node's disk loses what was not synced. Messages wait in `network`, in order, u
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from twinledger.consensus import (
     Configuration,
@@ -38,8 +38,6 @@ from twinledger.consensus import (
 )
 from twinledger.consensus.transitions.election import is_sticky
 from twinledger.simulation.process import SimulatedSignatures
-
-Sent = TypeVar("Sent")
 
 GENESIS = b"\x07" * 32
 ELECTION_TICKS = 10
@@ -386,12 +384,12 @@ class Cluster:
 
     # What there is to see.
 
-    def sent(self, kind: type[Sent], **fields: object) -> list[Sent]:
+    def sent[Sent](self, kind: type[Sent], **fields: object) -> list[Sent]:
         """Every message of this class that was ever delivered or lost, with these fields."""
         messages = [message for message in self.seen if isinstance(message, kind)]
         return [m for m in messages if all(getattr(m, k) == v for k, v in fields.items())]
 
-    def waiting(self, kind: type[Sent], **fields: object) -> list[Sent]:
+    def waiting[Sent](self, kind: type[Sent], **fields: object) -> list[Sent]:
         """Every message of this class that has left and not arrived, with these fields."""
         self._collect()
         messages = [message for message in self.network if isinstance(message, kind)]

@@ -96,13 +96,23 @@ def _make_base(buildah: list[str], folder: Path) -> None:
     if not mirrors:
         pytest.skip("apt's settings name no mirror of Debian 12 (bookworm)")
     proxy = output_of("apt-config", "dump", "--format", "%v", "Acquire::http::Proxy").split()
-    options = ["--variant=minbase", "--include=python3", "bookworm", folder, mirrors[0]]
+    options = ["--variant=minbase", "bookworm", folder, mirrors[0]]
     output_of("env", *(f"http_proxy={each}" for each in proxy), "debootstrap", *options)
     output_of("chroot", folder, "apt-get", "clean")
+    _add_python(folder)
     container = output_of(*buildah, "from", "scratch").strip()
     output_of(*buildah, "add", container, folder, "/")
     output_of(*buildah, "commit", "--rm", container, "localhost/base")
     shutil.rmtree(folder)
+
+
+def _add_python(root: Path) -> None:
+    """Puts this Python on the base's path, as Docker's image `python` does with its own."""
+    home = Path(sys.base_prefix).resolve()
+    if not (home / "conda-meta").is_dir():
+        pytest.skip("the image's base needs a Python from conda-forge, which brings its libraries")
+    shutil.copytree(home, root / home.relative_to("/"), symlinks=True)
+    (root / "usr/local/bin/python3").symlink_to(home / "bin/python3")
 
 
 def _build_settings(folder: Path) -> list[Path]:

@@ -10,7 +10,7 @@ import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from hashlib import sha256
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from google.protobuf.message import DecodeError
 
@@ -90,8 +90,6 @@ from twinledger.v1 import governance_pb2
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.rule_pb2 import RuleDefinition
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
-
-T = TypeVar("T")
 
 FOUNDERS: Final = ("a", "b", "c", "d", "e")
 APPLICANTS: Final = ("f", "g")
@@ -233,10 +231,10 @@ class Hostile:
         """An identity with the key that the state has for it."""
         return Signer(who.identity, self._keys.get(who.public_key) or self._key(who.identity))
 
-    def _one_of(self, values: Sequence[T]) -> T:
+    def _one_of[T](self, values: Sequence[T]) -> T:
         return values[self._random.randrange(len(values))]
 
-    def _mostly(self, usual: T, odd: Sequence[T]) -> T:
+    def _mostly[T](self, usual: T, odd: Sequence[T]) -> T:
         return usual if self._random.random() < 0.97 else self._one_of(odd)
 
     def _key(self, name: str) -> MessageSigner:

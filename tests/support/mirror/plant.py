@@ -9,7 +9,7 @@
 
 import math
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import pytest
 
@@ -20,8 +20,6 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.graphs import answers
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Effect, Permission
-
-Answer = TypeVar("Answer")
 
 ADMIN: Final = "utility/admin"
 GUEST: Final = "utility/guest"
@@ -61,7 +59,7 @@ def build(mirrored: Mirrored) -> None:
     hide(mirrored, "street", "relationship/feeds/house")
 
 
-def ask(
+def ask[Answer](
     mirrored: Mirrored,
     question: Callable[..., Answer],
     *args: Any,

@@ -7,7 +7,7 @@ import time
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import Self, TypeVar
+from typing import Self
 
 import grpc
 from google.protobuf.message import Message
@@ -195,10 +195,7 @@ def _others(count: int) -> list[str]:
     return [f"other-{number}" for number in range(count)]
 
 
-Detail = TypeVar("Detail", bound=Message)
-
-
-def detail_of(error: grpc.RpcError, kind: type[Detail]) -> Detail:
+def detail_of[Detail: Message](error: grpc.RpcError, kind: type[Detail]) -> Detail:
     """Returns the detail of this type from a gRPC error."""
     assert isinstance(error, grpc.Call)
     status, unpacked = rpc_status.from_call(error), kind()

@@ -1369,7 +1369,7 @@ class Ledger:
                 try:
                     outcome = [transaction.id, "COMMITTED", transaction.execute()]
                     self.state, new_set = transaction.state, new_set or transaction.new_set
-                except (RefusedError, RejectedError, struct.error):
+                except RefusedError, RejectedError, struct.error:
                     outcome = [transaction.id, "REJECTED", []]
                 self.consumed(before, raw, transaction, outcome)
                 all_work += transaction.rule_work

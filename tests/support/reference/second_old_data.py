@@ -210,7 +210,7 @@ class DecidingByAge(Deciding):
                 self.ages.append(paid)
                 if self.rule.tree["dead_time_us"]:
                     debts = self.memory.load()["debt"], self.by_age.owed(*paid)
-                    self.memory.items["debt"] = [*map(min, *debts)]
+                    self.memory.items["debt"] = [*map(min, *debts, strict=False)]
         run[UNTIL] = time
 
     def fire(self, time: int, moment: Moment, item: int) -> None:

@@ -38,7 +38,7 @@ def unpack(release: str, folder: Path) -> Path:
     git = ["git", "-C", str(ROOT)]
     try:
         subprocess.run([*git, "cat-file", "-e", commit], capture_output=True, check=True)
-    except (FileNotFoundError, subprocess.CalledProcessError):
+    except FileNotFoundError, subprocess.CalledProcessError:
         pytest.skip(f"release {release} is not in this clone's history: git fetch --unshallow")
     archive = subprocess.run([*git, "archive", commit, *SOURCES], capture_output=True, check=True)
     subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True)

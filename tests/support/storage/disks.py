@@ -14,7 +14,7 @@ def on_disk(folder: Path) -> bytes:
     for path in folder.rglob("*"):
         try:
             contents.append(path.read_bytes())
-        except (IsADirectoryError, FileNotFoundError):
+        except IsADirectoryError, FileNotFoundError:
             continue
     return b"".join(contents)
 

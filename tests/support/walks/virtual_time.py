@@ -13,14 +13,12 @@ from concurrent.futures import Executor
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from unittest.mock import patch
 
 REAL_MONOTONIC: Final = time.monotonic
 BEGIN_S: Final = 1_750_000_000
 """The correct time when a loop starts, in seconds since 1970."""
-
-Result = TypeVar("Result")
 
 
 @dataclass(eq=False, slots=True)
@@ -81,7 +79,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
     call_soon_threadsafe = asyncio.BaseEventLoop.call_soon
 
-    def run_in_executor(  # type: ignore[override]
+    def run_in_executor[Result](  # type: ignore[override]
         self, executor: Executor | None, func: Callable[..., Result], *args: Any
     ) -> "asyncio.Future[Result]":
         """Runs the work as a callback of this loop, which keeps each executor's work in order."""

@@ -226,7 +226,7 @@ def test_a_closed_client_says_so_and_leaves_no_stream_behind(
 def test_a_thread_that_waits_in_a_stream_is_told_that_the_client_was_closed() -> None:
     waiting = threading.Event()
 
-    async def quiet() -> AsyncGenerator[None, None]:
+    async def quiet() -> AsyncGenerator[None]:
         waiting.set()
         await asyncio.Event().wait()
         yield

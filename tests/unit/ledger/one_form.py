@@ -32,7 +32,7 @@ def has_one_form(message: Descriptor, raw: bytes) -> bool:
     """Whether these are the only bytes that a message can have."""
     try:
         check_message(message, raw)
-    except (AssertionError, IndexError, struct.error, UnicodeDecodeError):
+    except AssertionError, IndexError, struct.error, UnicodeDecodeError:
         return False
     return True
 

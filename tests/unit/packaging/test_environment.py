@@ -36,11 +36,9 @@ esac
 INSTALLER = """#!/bin/sh
 case "$*" in
     *_base_executable*) cat "${{0%/bin/*}}/base" ;;
-    "-m pip "*"--only-binary :all: plyvel") {wheel} ;;
     "-m pip "*"--no-binary plyvel plyvel") echo $CPPFLAGS $LDFLAGS >>plyvel ;;
     "-c import plyvel") test -e plyvel ;;
-    "-m pip "*"index versions plyvel") {index} ;;
-    "-m pip "*"hatchling pip" | "-m pip "*".txt mypy setuptools") ;;
+    "-m pip "*".txt pip" | "-m pip "*".txt mypy setuptools") ;;
     "-m twinledger.compiled") echo compile >>compilations; {compile} ;;
     "-m pip "*)
         for last; do :; done
@@ -63,11 +61,12 @@ class Checkout:
             shutil.copy(SCRIPTS / script, self.root / "scripts")
         (self.root / "pyproject.toml").write_text("one")
         (self.root / "scripts" / "constraints.txt").write_text("one")
-        for tool in ("bash", "sh", "cat", "rm", "mkdir", "cp", "dirname"):
+        for tool in ("bash", "sh", "cat", "rm", "mkdir", "cp", "mv", "dirname"):
             (self.programs / tool).symlink_to(str(shutil.which(tool)))
-        for name in ("python3.12", "python3", "python"):
+        for name in ("python3.15", "python3", "python"):
             self.write(name, "#!/bin/sh\nexit 127\n")
         self.have_python()
+        self.have_programs("g++")
         self.installs()
 
     def write(self, name: str, text: str) -> None:
@@ -75,7 +74,7 @@ class Checkout:
         path.write_text(text)
         path.chmod(0o755)
 
-    def have_python(self, version: str = "3.11", **commands: str) -> None:
+    def have_python(self, version: str = "3.14", **commands: str) -> None:
         commands = {"ensurepip": "true", "of_the_distribution": "false", **commands}
         text = PYTHON.format(
             version=version, folder=self.programs, python=sys.executable, **commands
@@ -86,8 +85,11 @@ class Checkout:
         for name in names:
             self.write(name, "#!/bin/sh\n")
 
+    def lack(self, name: str) -> None:
+        (self.programs / name).unlink()
+
     def installs(self, install: str = "exit 0", **commands: str) -> None:
-        commands = {"wheel": "true", "index": "true", "compile": "true", **commands}
+        commands = {"compile": "true", **commands}
         self.write(
             "installer", INSTALLER.format(install=install, python=sys.executable, **commands)
         )
@@ -226,7 +228,7 @@ def test_a_misspelt_extra_is_refused_before_anything_is_built(checkout: Checkout
 
 def test_a_client_is_installed_on_a_machine_that_cannot_compile_plyvel(checkout: Checkout) -> None:
     shutil.copy(SCRIPTS.parent / "pyproject.toml", checkout.root)
-    checkout.installs(wheel="false")
+    checkout.lack("g++")
     assert checkout.run(TWINLEDGER_EXTRAS="client")[0] == 0
     assert checkout.run(TWINLEDGER_EXTRAS="node")[0] == 69
 
@@ -266,15 +268,15 @@ def test_a_missing_ensurepip_is_named_with_its_remedy(checkout: Checkout) -> Non
     code, _, err = checkout.run()
     assert code == 69
     assert "has no ensurepip" in err
-    assert advised_command(err) == "apt-get install python3.11-venv"
+    assert advised_command(err) == "apt-get install python3.14-venv"
     assert checkout.builds == 0
 
 
 def test_without_a_suitable_python_it_lists_the_supported_versions(checkout: Checkout) -> None:
-    checkout.write("python3.11", "#!/bin/sh\nexit 127\n")
+    checkout.write("python3.14", "#!/bin/sh\nexit 127\n")
     code, _, err = checkout.run()
     assert code == 1
-    assert "no Python from 3.11 to 3.14 was found" in err
+    assert "neither Python 3.14 nor 3.15 was found" in err
 
 
 def advised_command(err: str) -> str:
@@ -298,24 +300,24 @@ def test_a_failure_does_not_close_the_terminal_that_sourced_the_script(checkout:
 
 def test_exactly_the_pythons_that_the_package_allows_are_used(checkout: Checkout) -> None:
     project = tomllib.loads((SCRIPTS.parent / "pyproject.toml").read_text())["project"]
-    versions = [f"3.{minor}" for minor in range(9, 17)]
+    versions = [f"3.{minor}" for minor in range(11, 18)]
     for version in versions:
         checkout.have_python(version)
     programs = " ".join(f"python{version}" for version in versions)
     _, out, _ = checkout.run(then=f"scripts/pythons {programs} >listed")
     listed = (checkout.root / "listed").read_text().split()[::2]
     assert listed == list(SpecifierSet(project["requires-python"]).filter(versions)), out
-    assert listed == ["3.11", "3.12", "3.13", "3.14"]
+    assert listed == [(SCRIPTS.parent / ".python-version").read_text().strip(), "3.15"]
 
 
 def test_a_python_that_only_pyenv_has_is_used(checkout: Checkout) -> None:
-    checkout.have_python("3.13")
-    in_pyenv = checkout.root.parent / ".pyenv" / "versions" / "3.13.2" / "bin"
+    checkout.have_python("3.15")
+    in_pyenv = checkout.root.parent / ".pyenv" / "versions" / "3.15.2" / "bin"
     in_pyenv.mkdir(parents=True)
-    (checkout.programs / "python3.13").rename(in_pyenv / "python")
-    (checkout.programs / "python3.11").unlink()
+    (checkout.programs / "python3.15").rename(in_pyenv / "python")
+    (checkout.programs / "python3.14").unlink()
     assert checkout.run()[0] == 0
-    assert checkout.version() == "3.13"
+    assert checkout.version() == "3.15"
 
 
 @pytest.mark.parametrize(("answer", "chosen"), [("true", "bin"), ("false", "earlier")])
@@ -324,74 +326,87 @@ def test_the_distributions_python_is_preferred_to_one_earlier_on_the_path(
 ) -> None:
     earlier = tmp_path / "earlier"
     earlier.mkdir()
-    (checkout.programs / "python3.11").rename(earlier / "python3.11")
+    (checkout.programs / "python3.14").rename(earlier / "python3.14")
     checkout.have_python(of_the_distribution=answer)
     assert checkout.run(earlier)[0] == 0
     base = (checkout.root / ".venv" / "base").read_text()
-    assert base == f"3.11 {tmp_path / chosen / 'python3.11'}\n"
+    assert base == f"3.14 {tmp_path / chosen / 'python3.14'}\n"
 
 
 def test_an_environment_keeps_the_python_that_was_named_for_it(checkout: Checkout) -> None:
-    checkout.have_python("3.14")
-    assert checkout.run(PYTHON="python3.14")[0] == 0
+    checkout.have_python("3.15")
+    assert checkout.run(PYTHON="python3.15")[0] == 0
     assert checkout.run()[0] == 0
-    assert (checkout.version(), checkout.builds) == ("3.14", 1)
+    assert (checkout.version(), checkout.builds) == ("3.15", 1)
 
 
 def test_a_named_python_that_is_unsupported_is_not_replaced_by_another(checkout: Checkout) -> None:
-    checkout.have_python("3.10")
-    code, _, err = checkout.run(PYTHON="python3.10")
+    checkout.have_python("3.13")
+    code, _, err = checkout.run(PYTHON="python3.13")
     assert (code, checkout.builds) == (1, 0)
-    assert "PYTHON=python3.10 is not a Python from 3.11 to 3.14" in err
+    assert "PYTHON=python3.13 is neither Python 3.14 nor 3.15" in err
 
 
-def test_without_a_wheel_plyvel_is_compiled(checkout: Checkout) -> None:
-    checkout.installs(wheel="false")
-    checkout.have_programs("g++")
+WITHOUT_LEVELDB = """#!/bin/sh
+case "$*" in *-lleveldb*) test -e "$CPLUS_INCLUDE_PATH/leveldb" ;; esac
+"""
+UNPACKS = "#!/bin/sh\nmkdir -p usr/include/leveldb usr/lib/x86_64-linux-gnu\n"
+
+
+def test_a_machine_without_leveldb_gets_its_distributions_copy_in_the_environment(checkout) -> None:
+    checkout.write("g++", WITHOUT_LEVELDB)
+    checkout.write("dpkg-deb", UNPACKS)
+    checkout.have_programs("apt-get")
     code, out, _ = checkout.run()
     assert (code, checkout.builds) == (0, 1)
-    assert "compiling" in out
+    assert ".venv gets its own copy" in out
+    assert sorted(it.name for it in (checkout.root / ".venv/leveldb").iterdir()) == [
+        "include",
+        "lib",
+    ]
+    assert "-rpath,$ORIGIN/../../../../leveldb/lib" in (checkout.root / "plyvel").read_text()
 
 
-@pytest.mark.parametrize(("wheel", "is_isolated"), [("true", False), ("false", True)])
-def test_packages_without_a_wheel_get_their_own_build_tools(checkout, wheel, is_isolated) -> None:
-    checkout.installs('echo "$*" >arguments', wheel=wheel)
-    checkout.have_programs("g++")
-    assert checkout.run()[0] == 0
-    assert ("--no-build-isolation" not in (checkout.root / "arguments").read_text()) == is_isolated
+def test_if_leveldb_cannot_be_fetched_the_command_that_installs_it_is_named(checkout) -> None:
+    checkout.write("g++", WITHOUT_LEVELDB)
+    checkout.write("apt-get", "#!/bin/sh\nexit 100\n")
+    code, _, err = checkout.run()
+    assert (code, checkout.builds) == (69, 0)
+    assert "libleveldb-dev" in advised_command(err)
 
 
-def test_a_plyvel_that_was_compiled_earlier_is_not_taken_for_a_wheel(checkout: Checkout) -> None:
-    satisfied = 'case "$*" in *--ignore-installed*) false ;; esac'
-    checkout.installs('echo "$*" >arguments', wheel=satisfied)
-    checkout.have_programs("g++")
-    assert checkout.run()[0] == 0
-    assert "--no-build-isolation" not in (checkout.root / "arguments").read_text()
+@pytest.mark.parametrize("version", ["3.14", "3.15"])
+def test_only_python_3_15_gets_the_macro_that_wntr_needs(checkout, version) -> None:
+    checkout.have_python(version)
+    checkout.installs('echo "$CPPFLAGS" >flags')
+    assert checkout.run(PYTHON=f"python{version}")[0] == 0
+    assert ("PyWeakref_GET_OBJECT" in (checkout.root / "flags").read_text()) == (version == "3.15")
 
 
 @pytest.mark.parametrize(
     "command",
     [
-        "apt-get install g++ libleveldb-dev python3.13-dev",
-        "dnf install gcc-c++ leveldb-devel python3.13-devel",
-        "zypper install gcc-c++ leveldb-devel python313-devel",
+        "apt-get install g++ libleveldb-dev python3.15-dev",
+        "dnf install gcc-c++ leveldb-devel python3.15-devel",
+        "zypper install gcc-c++ leveldb-devel python315-devel",
         "pacman -S --needed gcc leveldb",
     ],
 )
-def test_without_wheel_and_compiler_it_stops_early_with_this_distributions_command(
+def test_without_a_compiler_it_stops_early_with_this_distributions_command(
     checkout: Checkout, command: str
 ) -> None:
-    checkout.have_python("3.13")
-    checkout.installs(wheel="false")
+    checkout.have_python("3.15")
+    checkout.lack("g++")
     for name in ("sudo", command.split(maxsplit=1)[0]):
         checkout.write(name, "#!/bin/sh\necho ran >>builds\n")
-    code, _, err = checkout.run(PYTHON="python3.13")
+    code, _, err = checkout.run(PYTHON="python3.15")
     assert (code, checkout.builds) == (69, 0)
     assert advised_command(err) == command
 
 
 def test_a_mac_is_told_to_brew_leveldb_and_then_compiles_plyvel_for_it(checkout: Checkout) -> None:
     checkout.installs('echo "$CPPFLAGS" >flags')
+    checkout.lack("g++")
     checkout.write("brew", "#!/bin/sh\necho /brew\n")
     code, _, err = checkout.run(OSTYPE="darwin24")
     assert (code, err.splitlines()[-1].strip()) == (69, "brew install leveldb")
@@ -402,7 +417,7 @@ def test_a_mac_is_told_to_brew_leveldb_and_then_compiles_plyvel_for_it(checkout:
 
 
 def test_headers_that_the_python_has_are_not_asked_for(checkout: Checkout) -> None:
-    checkout.installs(wheel="false")
+    checkout.lack("g++")
     checkout.have_programs("apt-get")
     (checkout.programs / "include").mkdir()
     (checkout.programs / "include" / "Python.h").touch()
@@ -411,24 +426,18 @@ def test_headers_that_the_python_has_are_not_asked_for(checkout: Checkout) -> No
 
 def test_one_command_is_enough_on_a_machine_that_lacks_everything(checkout: Checkout) -> None:
     checkout.have_python("3.14", ensurepip="exit 1")
+    checkout.lack("g++")
     checkout.have_programs("apt-get")
     command = advised_command(checkout.run(PYTHON="python3.14")[2])
     assert command == "apt-get install python3.14-venv g++ libleveldb-dev python3.14-dev"
 
 
-def test_an_index_that_does_not_answer_is_not_blamed_on_the_compiler(checkout: Checkout) -> None:
-    checkout.installs(wheel="false", index="false")
-    code, _, err = checkout.run()
-    assert code == 1
-    assert "the package index does not answer" in err
-
-
 def test_each_python_is_tested_in_its_own_environment_even_after_one_failed(
     checkout: Checkout,
 ) -> None:
-    checkout.have_python("3.13")
-    checkout.write("pytest", '#!/bin/sh\n[ "$1 $TWINLEDGER_VENV_SUFFIX" = "some -3.13" ]\n')
+    checkout.have_python("3.15")
+    checkout.write("pytest", '#!/bin/sh\n[ "$1 $TWINLEDGER_VENV_SUFFIX" = "some -3.15" ]\n')
     code, out, _ = checkout.run(then="scripts/test --pythons some")
     assert code == 1
-    assert out.splitlines()[-2:] == ["test: Python 3.11 FAILED", "test: Python 3.13 passed"]
-    assert [checkout.version(".venv-3.11"), checkout.version(".venv-3.13")] == ["3.11", "3.13"]
+    assert out.splitlines()[-2:] == ["test: Python 3.14 FAILED", "test: Python 3.15 passed"]
+    assert [checkout.version(".venv-3.14"), checkout.version(".venv-3.15")] == ["3.14", "3.15"]

@@ -39,7 +39,7 @@ def passes(check: Callable[..., object], *arguments: object) -> bool:
     """Any exception but a verifier's own refusal fails the test."""
     try:
         check(*arguments)
-    except (LedgerError, REFERENCE.Refused):
+    except LedgerError, REFERENCE.Refused:
         return False
     return True
 

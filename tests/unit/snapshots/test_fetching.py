@@ -42,7 +42,7 @@ class Leader:
 
     async def fetch_snapshot(
         self, snapshot_id: bytes, first_chunk: int
-    ) -> AsyncGenerator[FetchSnapshotResponse, None]:
+    ) -> AsyncGenerator[FetchSnapshotResponse]:
         files = self.folder.find(snapshot_id)
         for fields in manifest_parts.split(files.manifest_bytes):
             yield FetchSnapshotResponse(**fields)
@@ -153,7 +153,7 @@ class Liar:
     manifest: bytes = b""
     raises: Exception | None = None
 
-    async def fetch_snapshot(self, *_: object) -> AsyncGenerator[FetchSnapshotResponse, None]:
+    async def fetch_snapshot(self, *_: object) -> AsyncGenerator[FetchSnapshotResponse]:
         if self.raises is not None:
             raise self.raises
         yield FetchSnapshotResponse(manifest=self.manifest)
@@ -183,7 +183,7 @@ async def test_a_bad_snapshot_from_a_leader_only_fails_its_offer(
 
 @looped
 async def test_a_leader_earns_time_by_sending_data_and_is_given_up_when_it_runs_out() -> None:
-    async def parts() -> AsyncGenerator[FetchSnapshotResponse, None]:
+    async def parts() -> AsyncGenerator[FetchSnapshotResponse]:
         yield FetchSnapshotResponse(chunk=b"a byte now and then")
         yield FetchSnapshotResponse(chunk=bytes(1 << 20))
         await asyncio.Event().wait()
@@ -208,7 +208,7 @@ async def test_nobody_waits_for_a_silent_leader_once_another_one_leads(
     leaders = iter([LEADER, None, NodeId("another")])
     closed = asyncio.Event()
 
-    async def parts() -> AsyncGenerator[FetchSnapshotResponse, None]:
+    async def parts() -> AsyncGenerator[FetchSnapshotResponse]:
         try:
             await asyncio.Event().wait()
             yield FetchSnapshotResponse()

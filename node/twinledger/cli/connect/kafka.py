@@ -4,7 +4,7 @@ import re
 from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -29,9 +29,6 @@ from twinledger.files.settings import KAFKA_PREFIX, variables_of
 
 if TYPE_CHECKING:
     from twinledger.connectors.kafka.clients import Cluster
-
-
-_Result = TypeVar("_Result")
 
 
 def _position(
@@ -88,16 +85,16 @@ def kafka(
         raise SystemExit(1)
 
 
-def with_kafka(
-    config: Path, work: "Callable[[Cluster, client.Ledger], Awaitable[_Result]]"
-) -> _Result:
+def with_kafka[Result](
+    config: Path, work: "Callable[[Cluster, client.Ledger], Awaitable[Result]]"
+) -> Result:
     """Runs some work with the cluster and the ledger of a settings file."""
     from twinledger.connectors.kafka.clients import Cluster
 
     settings = kafka_settings.load(config)
     identity = identity_of(config, settings.ledger)
 
-    async def run() -> _Result:
+    async def run() -> Result:
         async with client.connect(profile=settings.ledger.profile, identity=identity) as ledger:
             return await work(Cluster(settings), ledger)
 

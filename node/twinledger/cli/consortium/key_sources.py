@@ -9,7 +9,6 @@ from typing import Any, Final, NamedTuple
 import click
 
 from twinledger.cli.shell.asking.options import refuse_to_ask
-from twinledger.cli.shell.options import Command
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.passphrases import ask_pin, new_passphrase, sealed_option
 from twinledger.client import Identity
@@ -81,7 +80,7 @@ class KeySource:
         return SigningKey.generate()
 
 
-def key_source_options(command: Command) -> Callable[..., Any]:
+def key_source_options[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds `--sealed`, `--ssh-agent` and `--pkcs11`; the command gets `source`."""
 
     @sealed_option

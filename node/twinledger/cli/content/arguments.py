@@ -3,13 +3,12 @@
 A private value must stay out of transactions: after an erasure, a plain one could make it public.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.options import Command
 from twinledger.client import Code, LedgerError, Section
 from twinledger.client.internal.reading import is_within
 from twinledger.ledger.catalogue.steps import Step
@@ -56,7 +55,7 @@ def checked_readers(texts: tuple[str, ...]) -> tuple[str, ...]:
     return texts
 
 
-def holder_options(command: Command) -> Command:
+def holder_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Adds `--for` and `--copies`; the command gets `readers` and `copies`."""
     readers = click.option(
         "--for",
@@ -77,7 +76,7 @@ def holder_options(command: Command) -> Command:
     return readers(copies(command))
 
 
-def private_series_options(command: Command) -> Command:
+def private_series_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Adds `--for`, `--keep` and `--copies`; the command gets them as `Twins.record` takes them."""
 
     def checked(_ctx: object, _option: object, texts: tuple[str, ...]) -> tuple[str, ...] | None:

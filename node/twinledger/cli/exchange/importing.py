@@ -193,7 +193,9 @@ def _plan(
         for key, value in each.items()
         if key not in TABLE_OPTIONS and value != options[key]
     }
-    return plan_of([*map(SourceWithOptions, files, settled)], {**options, **choices}), parts
+    return plan_of(
+        [*map(SourceWithOptions, files, settled, strict=False)], {**options, **choices}
+    ), parts
 
 
 def _show(plan: ImportPlan, refused: Path | None) -> None:

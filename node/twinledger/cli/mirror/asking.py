@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Concatenate, Final, ParamSpec, TypeVar
+from typing import Concatenate, Final
 
 from twinledger.cli.mirror.options import DEFAULT_DATABASE, Files, require_mirror
 from twinledger.cli.shell.advice import next_command
@@ -26,9 +26,6 @@ from twinledger.mirror.lake.manifest import Head, Manifest, lake_errors
 from twinledger.mirror.lake.snapshot import Lake, Snapshot
 from twinledger.mirror.reading.view import LakeAccess, View
 
-Answer = TypeVar("Answer")
-Arguments = ParamSpec("Arguments")
-
 _NODE_SECONDS_MAX: Final = 5.0
 _LAKE_SECONDS_MAX: Final = 10.0
 _POLL_SECONDS: Final = 0.05
@@ -42,7 +39,7 @@ class MirrorReader:
     identity: IdentityName
     lake: Lake
 
-    def ask(
+    def ask[**Arguments, Answer](
         self,
         query: Callable[Concatenate[View, Arguments], Answer],
         /,

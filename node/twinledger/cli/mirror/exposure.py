@@ -1,7 +1,7 @@
 """`twinledger alarm time` and `alarm episodes`: when and for how long a rule's condition held."""
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -26,10 +26,8 @@ from twinledger.mirror.reading.custody import Holder
 from twinledger.mirror.reading.holding import Holding
 from twinledger.mirror.reading.paging import PAGE_MAX
 
-Command = TypeVar("Command", bound=Callable[..., Any])
 
-
-def _period_options(command: Command) -> Command:
+def _period_options[Command: Callable[..., Any]](command: Command) -> Command:
     options = [
         click.option(
             "--from", "from_us", callback=time_of, metavar="TIME", help="Only from this time on."

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files
@@ -13,8 +13,6 @@ from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.past.advice import StillReplaying
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.reading.view import View
-
-Answer = TypeVar("Answer")
 
 _LINE_SECONDS: Final = 3.0
 _POLL_SECONDS: Final = 0.5
@@ -31,7 +29,7 @@ def _behind(code: Code, detail: str, files: Files) -> LedgerError:
     return LedgerError(code, detail, message=message, next_step=advice)
 
 
-def run_job(
+def run_job[Answer](
     connection: Connection,
     files: Files,
     work: Callable[[View, OnProgress], Answer],

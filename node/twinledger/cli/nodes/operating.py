@@ -5,21 +5,19 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial, wraps
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
-from twinledger.cli.shell.options import FILE, SECONDS, Command
+from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
 from twinledger.client import Identity, OperatedNode, ShutOut, connect
 from twinledger.credentials.profile import Profile
 from twinledger.ledger import names
 from twinledger.maintenance.node_status import shut_out_by_others
-
-Result = TypeVar("Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +29,7 @@ class Operated:
     identity: Identity | None
     timeout_seconds: float
 
-    def run(self, work: Callable[[OperatedNode], Awaitable[Result]]) -> Result:
+    def run[Result](self, work: Callable[[OperatedNode], Awaitable[Result]]) -> Result:
         """Connects to this node alone, does the work, and disconnects."""
 
         async def connected() -> Result:
@@ -47,7 +45,9 @@ class Operated:
         return asyncio.run(connected())
 
 
-def _operated_options(command: Command, *, required: bool = True) -> Callable[..., Any]:
+def _operated_options[Command: Callable[..., Any]](
+    command: Command, *, required: bool = True
+) -> Callable[..., Any]:
     """Adds `--node` and the caller's options; the command gets `operated`, or None without it."""
 
     @click.option(

@@ -1,12 +1,11 @@
 """The options and the report that the commands of `twinledger publish` have in common."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import click
 
 from twinledger.cli.publishing.site import Site
-from twinledger.cli.shell.options import Command
 from twinledger.cli.shell.output import (
     print_json,
     print_sentence,
@@ -33,7 +32,7 @@ def _names(_ctx: click.Context, _option: click.Parameter, texts: Sequence[str]) 
     return [*split_names(texts)]
 
 
-def content_options(command: Command) -> Command:
+def content_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Adds `--values`, `--condition`, `--parts` and `--incoming-parts`."""
     options = (
         click.option(

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
@@ -30,7 +30,6 @@ from twinledger.twins.models.family import abbreviated_by
 _LEDGER_SECONDS_MAX: Final = 5.0
 """A mirror's own pages can be withdrawn while no node answers."""
 _FOR_LABELS: Final = "For the labels that former owners printed, add --labels"
-_Chosen = TypeVar("_Chosen", bound=Selection)
 
 
 @exampled_command(
@@ -115,7 +114,9 @@ def _own_site(connection: Connection, files: Files) -> Site:
         raise LedgerError(error.code, f"{error.detail}. {_FOR_LABELS}") from None
 
 
-def _changed(old: _Chosen, named: Sequence[str], *, is_model: bool, undo: bool) -> _Chosen:
+def _changed[Chosen: Selection](
+    old: Chosen, named: Sequence[str], *, is_model: bool, undo: bool
+) -> Chosen:
     if is_model:
         return old.withdrawing(named[0])
     return old.changed(withdrawn=old.withdrawn - {*named} if undo else old.withdrawn | {*named})

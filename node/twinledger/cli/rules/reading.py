@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
-from typing import Final
+from typing import Any, Final
 
 import click
 
@@ -11,7 +11,6 @@ from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.completion import complete_twin_id
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import Command
 from twinledger.cli.shell.output import (
     explains,
     print_fields,
@@ -44,7 +43,9 @@ _COLUMNS: Final = ("RULE", "KIND", "EDITION", "FOR", "TERMS")
 _HEADER_WORDS: Final = ("rule ", "for ", "edition ")
 
 
-def twin_option(text: str, *, required: bool = False) -> Callable[[Command], Command]:
+def twin_option[Command: Callable[..., Any]](
+    text: str, *, required: bool = False
+) -> Callable[[Command], Command]:
     """Adds `--twin` with a help text; the command gets `twin_id`."""
     return click.option(
         "--twin",

@@ -120,11 +120,12 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
             return
         _print(trial)
         if trial.unseen_samples or trial.late_samples:
-            changed = {"each_sample": True, "as_recorded": False, "limit": 1}
+            changed: dict[str, Any] = {"each_sample": True, "as_recorded": False, "limit": 1}
             singly = mirror.ask(try_rule, text, **options | changed)
             click.echo(f"With --each-sample: {_total(singly)}")
         elif trial.twins_by_own_times and not trial.each_sample:
-            recorded = mirror.ask(try_rule, text, **options | {"as_recorded": True, "limit": 1})
+            changed = {"as_recorded": True, "limit": 1}
+            recorded = mirror.ask(try_rule, text, **options | changed)
             if recorded.twins == trial.twins and _total(recorded) != _total(trial):
                 click.echo(f"With --as-recorded: {_total(recorded)}")
 

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterable, Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -20,14 +20,7 @@ from twinledger.cli.shell.advice import (
     remember_identity,
 )
 from twinledger.cli.shell.asking.options import ask_options, pointing_to_ask, submit
-from twinledger.cli.shell.options import (
-    DIRECTORY,
-    FILE,
-    SECONDS,
-    Command,
-    asking_option,
-    connection_option,
-)
+from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, asking_option, connection_option
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.cli.shell.sending import Sending
 from twinledger.client import (
@@ -71,8 +64,6 @@ _ABSENT: Final = frozenset(
         Code.BLOCK_NOT_FOUND,
     }
 )
-
-Result = TypeVar("Result")
 
 
 @frozen
@@ -139,7 +130,7 @@ class Connection:
         admin = devnet.identity(name, ask_passphrase)
         return replace(self, target=replace(target, identity=admin))
 
-    def run(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
+    def run[Result](self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
         """Connects, does the work, and disconnects."""
         # Read a devnet's profile again: this very command may have recorded a certificate in it.
         trusted = self.target.devnet.profile if self.target.devnet else self.target.trusted
@@ -204,7 +195,7 @@ class Connection:
         """Submits a transaction of one operation, and returns its receipt."""
         return self.run(lambda ledger: submit(ledger, operation))
 
-    def collect(self, listing: Callable[[Ledger], AsyncIterable[Result]]) -> list[Result]:
+    def collect[Result](self, listing: Callable[[Ledger], AsyncIterable[Result]]) -> list[Result]:
         """Returns all entries of a listing."""
 
         async def work(ledger: Ledger) -> list[Result]:
@@ -234,7 +225,7 @@ class Connection:
         status = next_command(Step.NODE_STATUS, node=node)
         click.echo(_UNCERTIFIED_WARNING.format(height, status), err=True)
 
-    def run_up_to_date(self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
+    def run_up_to_date[Result](self, work: Callable[[Ledger], Awaitable[Result]]) -> Result:
         """Like `run`, but reads see everything that several members' nodes have executed.
 
         For commands that build a transaction from their reads. The node may lag behind the one that
@@ -276,7 +267,7 @@ async def _without_leader(ledger: Ledger) -> str:
     return ""
 
 
-def ledger_options(command: Command) -> Callable[..., Any]:
+def ledger_options[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds `--devnet`, `--as` and `--profile`; the command gets the arguments of `find_target`."""
 
     @connection_option(
@@ -304,7 +295,7 @@ def ledger_options(command: Command) -> Callable[..., Any]:
     return with_options
 
 
-def target_options(command: Command) -> Callable[..., Any]:
+def target_options[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds `--devnet`, `--as` and `--profile`; the command gets `target`."""
 
     @ledger_options
@@ -320,7 +311,9 @@ def target_options(command: Command) -> Callable[..., Any]:
     return with_target
 
 
-def verified_connection_options(command: Command) -> Callable[..., Any]:
+def verified_connection_options[Command: Callable[..., Any]](
+    command: Command,
+) -> Callable[..., Any]:
     """Adds the options of a target, `--node` and `--timeout`; the command gets `connection`."""
 
     @target_options
@@ -349,7 +342,7 @@ def verified_connection_options(command: Command) -> Callable[..., Any]:
     return with_connection
 
 
-def connection_options(command: Command) -> Callable[..., Any]:
+def connection_options[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds the options of a connection with `--unverified`; the command gets `connection`."""
 
     @verified_connection_options
@@ -422,7 +415,7 @@ def _of_devnet(folder: Path, identity: str | None, ask: AskPassphrase) -> Target
     )
 
 
-def also_sign_option(command: Command) -> Callable[..., Any]:
+def also_sign_option[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds `--also-sign`; the command gets the identities of those keys as `co_signers`."""
 
     @asking_option(
@@ -441,7 +434,7 @@ def also_sign_option(command: Command) -> Callable[..., Any]:
     return with_co_signers
 
 
-def writing_options(command: Command) -> Callable[..., Any]:
+def writing_options[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds the options of a command that sends transactions; the command gets `connection`.
 
     The keys of `--also-sign` sign every transaction that is sent over that connection. With
@@ -479,7 +472,7 @@ def find_caller(
     return target.identity
 
 
-def caller_options(command: Command) -> Command:
+def caller_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Adds the options of `find_caller`, for a command that asks the one node of its `--node`."""
     for option in (
         connection_option("--key", type=FILE, help="Call as the identity of this key file."),

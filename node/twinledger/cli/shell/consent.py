@@ -4,7 +4,7 @@ import functools
 from collections.abc import Callable
 from typing import Any, Final
 
-from twinledger.cli.shell.options import Command, rare_option
+from twinledger.cli.shell.options import rare_option
 from twinledger.client.internal.writing import consenting
 
 public_option: Final = rare_option(
@@ -24,7 +24,7 @@ ignore_rules_option: Final = rare_option(
 )
 
 
-def consent_options(command: Command) -> Callable[..., Any]:
+def consent_options[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds both options, and applies them to all that the command writes."""
 
     @public_option
@@ -37,7 +37,7 @@ def consent_options(command: Command) -> Callable[..., Any]:
     return with_consent
 
 
-def rules_consent_option(command: Command) -> Callable[..., Any]:
+def rules_consent_option[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds `--ignore-rules`, and applies it to all that the command writes."""
 
     @ignore_rules_option

@@ -11,11 +11,9 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from twinledger.cli.shell.streams import drop_output
-
-Result = TypeVar("Result")
 
 _STUCK_SECONDS: Final = 2.0
 """A press this long after one that had no effect raises KeyboardInterrupt wherever it comes."""
@@ -42,7 +40,7 @@ class Interrupts:
         self._watching_output = threading.Lock()
         self._thread = threading.get_ident()
 
-    def run(self, work: Callable[[], Awaitable[Result]]) -> Result:
+    def run[Result](self, work: Callable[[], Awaitable[Result]]) -> Result:
         """Returns the coroutine's result, or raises KeyboardInterrupt if Ctrl-C was pressed.
 
         In that case the command must end. Its handler stays, so that a further press does not cut

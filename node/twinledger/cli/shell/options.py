@@ -4,13 +4,11 @@ import math
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
 from twinledger.files import shells
-
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 EVERYDAY: Final = "Options"
 ASKING: Final = "If others must agree"
@@ -80,7 +78,7 @@ valid_days_option = click.option(
 )
 
 
-def listen_options(command: Command) -> Command:
+def listen_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Adds `--listen-client` and `--listen-peer`, for commands that write a node's settings."""
     for name in ("--listen-peer", "--listen-client"):
         text = "Listen here instead of at the address that the members know."

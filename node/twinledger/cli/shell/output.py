@@ -132,7 +132,7 @@ def table_text(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
         max(len(cell) for cell in column if len(cell) <= COLUMN_WIDTH_MAX)
         for column in zip(*table, strict=True)
     ]
-    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in table)
+    return "\n".join("  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in table)
 
 
 class _SdkWarnings:

@@ -7,7 +7,7 @@ transactions that the SDK builds by itself, and no command can forget to pass th
 import asyncio
 from collections.abc import Awaitable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 import click
@@ -27,8 +27,6 @@ from twinledger.client.internal.connection import cancel_and_wait, session_of
 from twinledger.client.internal.writing import Draft, Sender, not_approvable, sender_of, with_sender
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.proofs.wording.phrases import plural
-
-Result = TypeVar("Result")
 
 _WAITING: Final = "Waiting for the outcome of what is in flight. Ctrl-C again stops at once."
 _OF_ASKING: Final = ("ask_approval", "recount_samples")
@@ -91,7 +89,7 @@ class Sending:
             self.unknown.discard(transaction.id)
             self.done += is_new
 
-    async def run(self, work: Awaitable[Result]) -> Result:
+    async def run[Result](self, work: Awaitable[Result]) -> Result:
         """Awaits a command's work; each Ctrl-C arrives here as a cancellation."""
         task = asyncio.ensure_future(work)
         try:
@@ -120,7 +118,7 @@ class Sending:
             if not self._in_flight:
                 self._idle.set()
 
-    async def unless_interrupted(self, step: Awaitable[Result]) -> Result | None:
+    async def unless_interrupted[Result](self, step: Awaitable[Result]) -> Result | None:
         """Returns the result of a step that sends nothing, or None at Ctrl-C."""
         task, ctrl_c = asyncio.ensure_future(step), asyncio.create_task(self.interrupted.wait())
         try:

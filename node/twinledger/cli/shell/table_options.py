@@ -8,7 +8,7 @@ from typing import Any, Final, cast
 
 import click
 
-from twinledger.cli.shell.options import EVERYDAY, FILE, TABLES, Command, rare_option
+from twinledger.cli.shell.options import EVERYDAY, FILE, TABLES, rare_option
 from twinledger.exchange.option_kinds import REPEATABLE
 from twinledger.exchange.tables.mapping import TableMapping
 
@@ -88,12 +88,12 @@ def _refuse_placeholders(ctx: click.Context) -> None:
                 ctx.fail(f"replace '{match[0]}' with your answer")
 
 
-def table_options(command: Command) -> Command:
+def table_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Adds all options for tables and `--mapping`. The command gets them as `mapping`."""
     return _with_options(command, list(_HELP), {})
 
 
-def series_options(command: Command) -> Command:
+def series_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Adds the options for a table of one series, as `table_options` does."""
     own_help = {
         "column": ("COL", "The column of values, if there are several."),
@@ -102,7 +102,7 @@ def series_options(command: Command) -> Command:
     return _with_options(command, OF_ONE_SERIES, own_help)
 
 
-def _with_options(
+def _with_options[Command: Callable[..., Any]](
     command: Command, keys: Sequence[str], own_help: dict[str, tuple[str, str]]
 ) -> Command:
     @functools.wraps(command)

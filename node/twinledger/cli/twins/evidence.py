@@ -212,7 +212,7 @@ def _address_of(request: CaseRequest) -> str:
 def _time_parameter(time_us: int | None) -> str:
     try:
         return "" if time_us is None else Timestamp(time_us).isoformat()
-    except (LedgerError, ValueError, OverflowError):  # it is in no calendar
+    except LedgerError, ValueError, OverflowError:  # it is in no calendar
         return str(time_us)
 
 

@@ -289,7 +289,7 @@ def list_twins(active: bool, show: str | None, connection: Connection, **filters
     """Lists twins in the order of their ids."""
     path = None if show is None else escape_path(show)
 
-    async def rows(ledger: Ledger) -> AsyncGenerator[tuple[TwinSummary, list[Any]], None]:
+    async def rows(ledger: Ledger) -> AsyncGenerator[tuple[TwinSummary, list[Any]]]:
         listing = ledger.twins.summaries if path is None else ledger.twins.list
         async with aclosing(listing(only_active=active, **filters)) as twins:
             async for twin in twins:

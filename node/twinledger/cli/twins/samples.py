@@ -231,7 +231,12 @@ def _check_correct(correct: bool, reason: str, *, compares: bool) -> None:
 async def _digit_warnings(
     fitter: Fitter, texts: Sequence[str], values: Sequence[PropertyValue]
 ) -> list[Finding]:
-    numerals = [it for each in map(numerals_in, texts, values) for it in each if loses_digits(it)]
+    numerals = [
+        it
+        for each in map(numerals_in, texts, values, strict=False)
+        for it in each
+        if loses_digits(it)
+    ]
     is_quantity = bool(numerals and await fitter.hinted())
     return digit_warnings(numerals, "Codes stay texts with --text.", is_quantity=is_quantity)
 

@@ -26,7 +26,7 @@ from twinledger.cli.shell.consent import public_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.options import Command, expected_version_option
+from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import fleet_notes, read_warnings
 from twinledger.cli.shell.sending import Sending
@@ -106,7 +106,9 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
     return submit
 
 
-def value_argument(name: str, default: str | None = None) -> Callable[[Command], Command]:
+def value_argument[Command: Callable[..., Any]](
+    name: str, default: str | None = None
+) -> Callable[[Command], Command]:
     """Adds a last argument VALUE. Its command needs NEGATIVE_VALUES, or -4.5 would be an option."""
 
     def check(ctx: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:

@@ -144,7 +144,7 @@ class Approvals:
             warn(await kept_policy_warnings(self._session, approval.operations))
         return preview
 
-    def list(self, *, closed: bool = False, before: int = 0) -> AsyncGenerator[Approval, None]:
+    def list(self, *, closed: bool = False, before: int = 0) -> AsyncGenerator[Approval]:
         """Yields the open approvals that this identity may read, or all, the newest first.
 
         With `before`, only those below that number. Each is proven, but not that none is missing.

@@ -73,7 +73,7 @@ class ApprovalReads:
 
         return await self._session.read(attempt, timeout_seconds)
 
-    async def many(self, before: int, *, open_only: bool) -> AsyncGenerator[Approval, None]:
+    async def many(self, before: int, *, open_only: bool) -> AsyncGenerator[Approval]:
         """Yields approvals, the newest first; completeness is not proven."""
         question = request(
             pb.ListApprovalsRequest, open_only=open_only, page_size=PAGE_SIZE, before_number=before

@@ -86,7 +86,7 @@ from twinledger.client.rules import AddedRule, RuleRegistry, RuleSource
 from twinledger.client.samples import Pairs, Samples
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.twins import Twins
-from twinledger.client.typed.calls import Payload, Shape, TypedTwins
+from twinledger.client.typed.calls import TypedTwins
 from twinledger.client.typed.parts import (
     Properties,
     TelemetryType,
@@ -1433,7 +1433,7 @@ class SyncTypedTwins:
             )
         )
 
-    def command(
+    def command[Payload](
         self,
         twin_id: TwinName,
         request: Annotated[TypedRequest[Payload], UNCHECKED],
@@ -1458,7 +1458,7 @@ class SyncTypedTwins:
             )
         )
 
-    def get(
+    def get[Shape: Properties](
         self,
         twin_id: TwinName,
         kind: Annotated[type[Shape], UNCHECKED],
@@ -1483,7 +1483,7 @@ class SyncTypedTwins:
             )
         )
 
-    def convert(
+    def convert[Shape: Properties](
         self,
         twin: Twin,
         kind: Annotated[type[Shape], UNCHECKED],
@@ -1499,7 +1499,7 @@ class SyncTypedTwins:
             self._async.convert(twin, kind, private=private, timeout_seconds=timeout_seconds)
         )
 
-    def samples(
+    def samples[Payload](
         self,
         twin_id: TwinName,
         series: Annotated[TelemetryType[Payload], UNCHECKED],

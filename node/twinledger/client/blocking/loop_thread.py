@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iter
 from concurrent.futures import CancelledError, Future
 from contextlib import AbstractAsyncContextManager, ExitStack, closing, contextmanager
 from itertools import islice
-from typing import Any, Final, Generic, NoReturn, Self, TypeVar, cast
+from typing import Any, Final, NoReturn, Self, cast
 
 from twinledger.client.connection.failures import cancel_and_wait, client_closed
 from twinledger.client.connection.warning import from_this_line
@@ -19,9 +19,6 @@ from twinledger.client.sending.signing import Draft
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
-
-Result = TypeVar("Result")
-Item = TypeVar("Item")
 
 _CHUNK: Final = 64
 _CHUNK_SECONDS: Final = 0.02
@@ -58,7 +55,7 @@ class LoopThread:
         )
         self._thread.start()
         self._loop = created.result()
-        self._streams: set[AsyncGenerator[Any, None]] = set()
+        self._streams: set[AsyncGenerator[Any]] = set()
         self._waiting: set[asyncio.Task[Any]] = set()
         """The tasks in which threads wait for a stream's next item."""
         self._calls: set[Future[Any]] = set()
@@ -81,7 +78,7 @@ class LoopThread:
         return not sys.is_finalizing() and threading.get_ident() != self._thread.ident
 
     @contextmanager
-    def enter(self, context: AbstractAsyncContextManager[Result]) -> Iterator[Result]:
+    def enter[Result](self, context: AbstractAsyncContextManager[Result]) -> Iterator[Result]:
         """Enters an asynchronous context on the loop, and leaves it when the `with` ends."""
         result = self.run(context.__aenter__())
         try:
@@ -101,7 +98,7 @@ class LoopThread:
         for stream in streams:
             await stream.aclose()
 
-    def run(self, awaitable: Awaitable[Result]) -> Result:
+    def run[Result](self, awaitable: Awaitable[Result]) -> Result:
         """Runs an awaitable on the loop and returns its result; BAD_REQUEST once it is closed."""
         if self._is_closed or not self._is_reachable:
             if inspect.iscoroutine(awaitable):
@@ -125,7 +122,7 @@ class LoopThread:
         finally:
             self._calls.discard(future)
 
-    def iterate(self, items: AsyncGenerator[Item, None]) -> Generator[Item, None, None]:
+    def iterate[Item](self, items: AsyncGenerator[Item]) -> Generator[Item]:
         """Yields the items of an asynchronous generator that runs on the loop."""
         self._streams.add(items)
         reader = threading.get_ident()
@@ -146,7 +143,7 @@ class LoopThread:
                 if threading.get_ident() == reader and self._is_reachable:
                     self.run(items.aclose())
 
-    async def _next(self, items: AsyncGenerator[Item, None]) -> Item:
+    async def _next[Item](self, items: AsyncGenerator[Item]) -> Item:
         """Calls `anext` in the loop's thread; only then does the loop know the generator."""
         if items not in self._streams:
             raise client_closed()  # an end would pass for a complete list
@@ -201,17 +198,17 @@ class LoopThread:
                 raise CancelledError(_INTERRUPTED) from error
 
 
-async def _awaited(awaitable: Awaitable[Result]) -> Result:
+async def _awaited[Result](awaitable: Awaitable[Result]) -> Result:
     return await awaitable
 
 
-async def _running(pipeline: Pipeline) -> AsyncGenerator[None, None]:
+async def _running(pipeline: Pipeline) -> AsyncGenerator[None]:
     """Runs a pipeline as a stream, so that it ends as streams do if its caller abandons it."""
     async with pipeline:
         yield
 
 
-def _chunk(source: Iterator[Item], room: int) -> list[Item]:
+def _chunk[Item](source: Iterator[Item], room: int) -> list[Item]:
     ends_at = time.monotonic() + _CHUNK_SECONDS
     chunk = []
     for item in islice(source, min(room, _CHUNK)):
@@ -237,7 +234,7 @@ async def _rest(pipeline: Pipeline) -> list[TransactionResult]:
     return await pipeline.finished(await pipeline.take())
 
 
-class BlockingConnector(Generic[Item, Result]):
+class BlockingConnector[Item, Result]:
     """Opens an asynchronous client on a thread of its own, and wraps it for callers that block."""
 
     def __init__(

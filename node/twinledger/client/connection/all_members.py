@@ -4,14 +4,12 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import NotSigned
 from twinledger.client.connection.nodes import Nodes, RemoteNode
 from twinledger.ledger.errors import Code, summary_of
-
-Answer = TypeVar("Answer")
 
 _ROUNDS_MAX: Final = 3
 SLOW_ROUND_SECONDS: Final = 1.0
@@ -21,7 +19,7 @@ _logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class ReportedAnswer(Generic[Answer]):
+class ReportedAnswer[Answer]:
     """An unproven answer, and the nodes that reported it.
 
     Attributes:
@@ -35,7 +33,7 @@ class ReportedAnswer(Generic[Answer]):
     nodes: tuple[str, ...]
 
 
-async def ask_all(
+async def ask_all[Answer](
     nodes: Nodes, read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]], seconds: float
 ) -> list[ReportedAnswer[Answer]]:
     """Returns one answer per member, leaving out nodes that time out or return an error.

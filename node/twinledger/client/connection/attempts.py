@@ -13,7 +13,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar, cast
+from typing import Final, cast
 
 from twinledger.client.connection.failures import (
     NO_ANSWER,
@@ -31,8 +31,6 @@ from twinledger.client.connection.failures import (
 )
 from twinledger.client.connection.nodes import Nodes, RemoteNode
 from twinledger.ledger.errors import Code, LedgerError
-
-Answer = TypeVar("Answer")
 
 ATTEMPT_SECONDS: Final = 10.0
 """The timeout for one node, which may be cut off from the others without knowing it yet."""
@@ -229,7 +227,7 @@ def _explained(refusal: LedgerError, by: Sequence[RemoteNode], *, confirmed: boo
 
 
 @dataclass(frozen=True, slots=True)
-class Begun(Generic[Answer]):
+class Begun[Answer]:
     """An attempt that has been running for `seconds`; `resume` waits for its end."""
 
     node: RemoteNode
@@ -263,7 +261,7 @@ class Attempts:
         self._tls_error: LedgerError | None = None
         self.refusals: Refusals = Refusals(nodes)
 
-    async def run(
+    async def run[Answer](
         self,
         attempt: Callable[[RemoteNode, float], Awaitable[Answer]],
         first: Begun[Answer] | None = None,
@@ -295,7 +293,7 @@ class Attempts:
             if tries:
                 await cancel_and_wait(*tries)
 
-    def _next(
+    def _next[Answer](
         self,
         attempt: Callable[[RemoteNode, float], Awaitable[Answer]],
         busy: Collection[RemoteNode],
@@ -307,7 +305,7 @@ class Attempts:
         enough = len(busy) == _AT_ONCE or not self._deadline.remaining
         return None if enough else self.refusals.another(busy)
 
-    async def _ended(
+    async def _ended[Answer](
         self, tries: Mapping[asyncio.Task[Answer], RemoteNode], seconds: float
     ) -> Collection[asyncio.Task[Answer]]:
         """Waits for attempts to end and returns them; returns none if all are late."""
@@ -327,7 +325,7 @@ class Attempts:
             self._nodes.demote(late)
         return ()
 
-    async def _failed(
+    async def _failed[Answer](
         self, node: RemoteNode, failure: LedgerError, others: Collection[asyncio.Task[Answer]]
     ) -> None:
         """Handles a failure, and waits until the next node may be asked or one of `others` ends.

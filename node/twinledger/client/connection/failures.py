@@ -18,7 +18,7 @@ import asyncio
 import re
 from collections.abc import Coroutine, Iterable, Mapping
 from contextlib import suppress
-from typing import Any, Final, Self, TypeVar, cast
+from typing import Any, Final, Self, cast
 
 import grpc
 import grpc.aio
@@ -34,9 +34,6 @@ from twinledger.ledger.receipt import Outcome
 from twinledger.ledger.untrusted import from_node, received_fields
 from twinledger.twins.operations.exposure import kept_out_operation
 from twinledger.v1 import ledger_service_pb2
-
-Answer = TypeVar("Answer")
-Call = TypeVar("Call", bound=grpc.aio.Call)
 
 DOMAIN: Final = "twinledger"
 """The ErrorInfo.domain of every error that a node itself returns."""
@@ -245,13 +242,13 @@ class FinalStatus:
     def __init__(self) -> None:
         self._error: grpc.aio.AioRpcError | None = None
 
-    def of(self, call: Call) -> Call:
+    def of[Call: grpc.aio.Call](self, call: Call) -> Call:
         """Returns the call, after arranging to record its final status."""
         call.add_done_callback(self._note)
         return call
 
     def _note(self, call: grpc.aio.Call) -> None:
-        if self._error is not None:  # grpcio 1.71 calls it again, with its own error
+        if self._error is not None:  # some releases of grpcio call it again, with its own error
             return
         code, details = _immediate_result(call.code()), _immediate_result(call.details())
         trailer = _immediate_result(call.trailing_metadata())
@@ -264,7 +261,7 @@ class FinalStatus:
         return self._error if isinstance(error, grpc.aio.AioRpcError) else error
 
 
-def _immediate_result(answer: Coroutine[Any, Any, Answer]) -> Answer:
+def _immediate_result[Answer](answer: Coroutine[Any, Any, Answer]) -> Answer:
     """Returns an ended call's attribute without yielding, since gRPC may soon overwrite it."""
     try:
         answer.send(None)

@@ -12,15 +12,12 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, cast
 
 import grpc.aio
 from google.protobuf.message import Message
 
 from twinledger.client.connection.failures import deadline_exceeded, end_if_cancelled
-
-Request = TypeVar("Request")
-Answer = TypeVar("Answer")
 
 RAPID_READS: Final = 16
 RAPID_SECONDS: Final = 0.5
@@ -30,7 +27,7 @@ _SINGLE_CALLS_SECONDS: Final = 5.0
 """How long no stream is opened after one has answered nothing."""
 
 
-class ReadStream(Generic[Request, Answer]):
+class ReadStream[Request, Answer]:
     """The lone reads of one method at one node."""
 
     def __init__(self, address: str) -> None:
@@ -89,7 +86,7 @@ class ReadStream(Generic[Request, Answer]):
             await call.write(request)
             response = await call.read()
             answer = cast("Answer", response) if isinstance(response, Message) else None  # or EOF
-        except (grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError):
+        except grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError:
             end_if_cancelled()
         finally:
             self._is_busy = False

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from time import monotonic
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.client.connection.all_members import confirmed_height
 from twinledger.client.connection.attempts import LATE_SECONDS, Attempts, Deadline
@@ -24,8 +24,6 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.v1 import ledger_service_pb2
-
-Answer = TypeVar("Answer")
 
 TIMEOUT_SECONDS: Final = 30.0
 """The default timeout of a call."""
@@ -201,7 +199,7 @@ class Session:
         """Returns the attempts for one request, limited by `timeout_seconds`."""
         return Attempts(self.nodes, Deadline(self.seconds(timeout_seconds)))
 
-    async def ask(
+    async def ask[Answer](
         self,
         call: Callable[[RemoteNode, float], Awaitable[Answer]],
         timeout_seconds: float | None = None,
@@ -209,7 +207,7 @@ class Session:
         """Tries `call` at node after node, whatever height each has reached."""
         return await self.attempts(timeout_seconds).run(call)
 
-    async def read(
+    async def read[Answer](
         self,
         call: Callable[[RemoteNode, float], Awaitable[Answer]],
         timeout_seconds: float | None = None,

@@ -12,14 +12,11 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import grpc.aio
 
 from twinledger.client.connection.failures import RETRYABLE, deadline_exceeded, from_rpc
-
-Request = TypeVar("Request")
-Answer = TypeVar("Answer")
 
 READS_MAX: Final = 64
 """The most reads in one call. A node accepts 100."""
@@ -32,12 +29,14 @@ _SPLIT_FROM: Final = 16
 _UNIMPLEMENTED_SECONDS: Final = 300.0
 """How long a node that lacks the method is not asked for it again. It may be upgraded."""
 
-CallForMany = Callable[[Sequence[Request], float], Awaitable[Sequence[Answer | None]]]
+type CallForMany[Request, Answer] = Callable[
+    [Sequence[Request], float], Awaitable[Sequence[Answer | None]]
+]
 """Takes requests and a timeout, and returns their answers in order; None for a missing one."""
 
 
 @dataclass(slots=True, eq=False)
-class _Call(Generic[Request, Answer]):
+class _Call[Request, Answer]:
     """The reads of one call. A future's result is None if its read must be made by itself."""
 
     send: CallForMany[Request, Answer]
@@ -46,7 +45,7 @@ class _Call(Generic[Request, Answer]):
     tasks: list[asyncio.Task[None]] = field(default_factory=list)
 
 
-class SharedReads(Generic[Request, Answer]):
+class SharedReads[Request, Answer]:
     """The reads of one kind at one node."""
 
     def __init__(self, address: str) -> None:

@@ -10,12 +10,10 @@ from collections.abc import AsyncIterator, Callable, Generator
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from twinledger.credentials.external.key import ExternalKey
 from twinledger.credentials.identity import Identity
-
-_Result = TypeVar("_Result")
 
 
 def is_slow(identity: Identity) -> bool:
@@ -28,9 +26,9 @@ def turn_of(identity: Identity) -> AbstractContextManager[object]:
     return identity.key.turn if isinstance(identity.key, ExternalKey) else nullcontext()
 
 
-def in_thread(signing: Callable[[], _Result]) -> "asyncio.Future[_Result]":
+def in_thread[Result](signing: Callable[[], Result]) -> asyncio.Future[Result]:
     """Starts a thread of its own, which neither takes one of a pool nor delays the exit."""
-    result = Future[_Result]()
+    result = Future[Result]()
 
     def run() -> None:
         if result.set_running_or_notify_cancel():
@@ -107,6 +105,6 @@ class LateCall:
         return (yield from call.__await__())
 
 
-async def started(call: _Result) -> _Result:
+async def started[Result](call: Result) -> Result:
     """Returns a call once it has its token, for a caller that must know whether it was made."""
-    return cast("_Result", await call.started()) if isinstance(call, LateCall) else call
+    return cast("Result", await call.started()) if isinstance(call, LateCall) else call

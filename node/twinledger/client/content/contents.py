@@ -6,7 +6,7 @@ from contextlib import aclosing
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
@@ -65,7 +65,6 @@ else:
     content_status = deferred("twinledger.client.content.status")
     series_status = deferred("twinledger.client.content.series_status")
 
-_Status = TypeVar("_Status", bound=ContentStatus | SeriesStatus)
 
 _POLL_SECONDS_MIN: Final = 0.1
 _POLL_SECONDS_MAX: Final = 2.0
@@ -259,7 +258,7 @@ class Contents:
         *,
         number: int = 0,
         timeout_seconds: Seconds | None = None,
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yields a file in verified chunks of 1 MiB. Otherwise it is as `fetch`."""
         version = await self._version(twin_id, f"{FILE}/{name}", number, timeout_seconds)
         async with aclosing(self._download(*version, timeout_seconds).chunks()) as chunks:
@@ -283,7 +282,7 @@ class Contents:
         *,
         first_chunk: Count = 0,
         timeout_seconds: Seconds | None = None,
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yields the verified chunks of one version, from the own member's node."""
         return self._download(reference, frozenset(), timeout_seconds).chunks(first_chunk)
 
@@ -475,9 +474,9 @@ class Contents:
         statuses = await self.holders(twin_id, name)
         return await series_status.prove_erasure(self._session, twin_id, statuses)
 
-    async def _settled(
-        self, ask: Callable[[], Awaitable[list[_Status]]], seconds: float | None
-    ) -> list[_Status]:
+    async def _settled[Status: ContentStatus | SeriesStatus](
+        self, ask: Callable[[], Awaitable[list[Status]]], seconds: float | None
+    ) -> list[Status]:
         patience, pause = Patience(self._session, seconds), _POLL_SECONDS_MIN
         while True:
             statuses = await ask()
@@ -486,7 +485,7 @@ class Contents:
             await asyncio.sleep(min(pause, patience.remaining))
             pause = min(2 * pause, _POLL_SECONDS_MAX)
 
-    def held_by(self, member: str) -> AsyncGenerator[HeldPath, None]:
+    def held_by(self, member: str) -> AsyncGenerator[HeldPath]:
         """Yields what a member holds, in all twins. For admins and auditors; it is not proven."""
         return held_paths(self._session, member)
 

@@ -43,7 +43,7 @@ class Download:
         self._members = members
         self._patience = Patience(session, timeout_seconds)
 
-    async def chunks(self, index: int = 0) -> AsyncGenerator[bytes, None]:
+    async def chunks(self, index: int = 0) -> AsyncGenerator[bytes]:
         """Yields the checked chunks from `index` on.
 
         Raises:
@@ -74,7 +74,7 @@ class Download:
             if refusal or (index == start and not await self._patience.pause(failures)):
                 raise refusal or most_telling(self._reference, failures)
 
-    async def _from(self, node: RemoteNode, first: int) -> AsyncGenerator[bytes, None]:
+    async def _from(self, node: RemoteNode, first: int) -> AsyncGenerator[bytes]:
         request = ReadContentRequest(
             reference=self._reference.to_message(),
             first_chunk=first,

@@ -82,7 +82,7 @@ class Opener:
         opened = await self.records(private, timeout_seconds, is_past=is_past)
         return replace(twin, opened=tuple(opened))
 
-    async def twins(self, twins: AsyncGenerator[Twin, None]) -> AsyncGenerator[Twin, None]:
+    async def twins(self, twins: AsyncGenerator[Twin]) -> AsyncGenerator[Twin]:
         """Yields the same twins with their private values."""
         async with aclosing(twins):
             async for twin in twins:
@@ -102,8 +102,8 @@ class Opener:
         ]
 
     async def updates(
-        self, updates: AsyncGenerator[TwinUpdate, None], *, is_endless: bool
-    ) -> AsyncGenerator[TwinUpdate, None]:
+        self, updates: AsyncGenerator[TwinUpdate], *, is_endless: bool
+    ) -> AsyncGenerator[TwinUpdate]:
         """Yields the same updates with what they put. A history is opened in batches."""
         waiting: list[TwinUpdate] = []
         failure = None

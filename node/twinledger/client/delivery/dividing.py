@@ -42,7 +42,7 @@ def refused_row(error: LedgerError) -> tuple[str, int] | None:
     fields = error.fields
     try:
         return fields["twin"], stated_microseconds(datetime.fromisoformat(fields["time"]))
-    except (KeyError, ValueError, LedgerError):
+    except KeyError, ValueError, LedgerError:
         return None
 
 

@@ -7,7 +7,7 @@ import, the outbox and the portal each keep such notes in a format of their own.
 from asyncio import CancelledError
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from enum import Enum, auto
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from twinledger.client.connection.failures import RETRYABLE, Expired, NoEffect
 from twinledger.client.operations import Operation
@@ -15,8 +15,6 @@ from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger.errors import LedgerError
-
-_Result = TypeVar("_Result")
 
 
 class Ending(Enum):
@@ -41,20 +39,20 @@ class Journal(Protocol):
         """Notes its ending. This is not called while its outcome is unknown."""
 
 
-async def commit(
+async def commit[Result](
     writer: Writer,
     plan: WritePlan,
     journal: Journal,
-    submit: Callable[[SignedTransaction], Awaitable[_Result]],
+    submit: Callable[[SignedTransaction], Awaitable[Result]],
     timeout_seconds: float | None = None,
     lifetimes_seconds: Iterable[float | None] = (None,),
-) -> _Result:
+) -> Result:
     """Warns of a plan's consequences, and signs, notes and submits it.
 
     After each expiry it is signed again, with the next lifetime.
     """
 
-    async def attempt(operations: Sequence[Operation]) -> _Result:
+    async def attempt(operations: Sequence[Operation]) -> Result:
         for lifetime_seconds in lifetimes_seconds:
             transaction = await writer.sender.sign(operations, (), lifetime_seconds)
             await journal.begin(transaction)
@@ -72,9 +70,9 @@ async def commit(
     return await writer.send(plan, attempt, timeout_seconds)
 
 
-async def conclude(
-    journal: Journal, transaction: SignedTransaction, submission: Awaitable[_Result]
-) -> _Result:
+async def conclude[Result](
+    journal: Journal, transaction: SignedTransaction, submission: Awaitable[Result]
+) -> Result:
     """Awaits the submission of a noted transaction, and tells the journal how it has ended."""
     try:
         result = await submission

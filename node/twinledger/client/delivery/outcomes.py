@@ -8,7 +8,7 @@ a twin's history for an outbox, and the mirror's blocks for the portal.
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.client.connection.failures import RETRYABLE, NoEffect
 from twinledger.client.connection.session import Session
@@ -16,18 +16,16 @@ from twinledger.client.operations import Operation, answer_command
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
 from twinledger.ledger.errors import Code, LedgerError
 
-_Result = TypeVar("_Result")
-
 _POLL_SECONDS: Final = 0.2
 _PASSING: Final = RETRYABLE - {Code.OUTCOME_UNKNOWN} | {Code.ALLOWANCE_USED}
 
 
-async def settle(
-    submission: Awaitable[_Result],
-    look_up: Callable[[], Awaitable[_Result | None]],
+async def settle[Result](
+    submission: Awaitable[Result],
+    look_up: Callable[[], Awaitable[Result | None]],
     has_aged: Callable[[], bool],
     make_block: Callable[[Operation], Awaitable[object]],
-) -> _Result:
+) -> Result:
     """Returns the result of a transaction that took effect.
 
     Args:

@@ -587,7 +587,7 @@ class Pipeline:
 Items = Iterable[TransactionInput] | AsyncIterable[TransactionInput]
 
 
-async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[TransactionResult, None]:
+async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[TransactionResult]:
     """Feeds `items` into the pipeline, and yields each result when known, in any order.
 
     An error of the source or of a key is raised after the results of all that was sent.

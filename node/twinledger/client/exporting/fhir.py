@@ -71,7 +71,7 @@ async def write_fhir(export: DocumentExport) -> None:
         file.write(("\n]}\n" if count else "}\n") * is_bundle)
 
 
-async def _twins(export: DocumentExport) -> AsyncGenerator[Twin, None]:
+async def _twins(export: DocumentExport) -> AsyncGenerator[Twin]:
     output, total, done = export.output, 0, 0
     snapshot = Snapshot(export.reads, export.past, output.source.height)
     with open_spool(output.path.parent) as spool:

@@ -7,7 +7,7 @@ the same history would be read once for each. The order does not depend on where
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from itertools import groupby
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
@@ -29,7 +29,6 @@ WINDOW_SAMPLES_MAX: Final = 100_000
 _TOTALS_MAX: Final = 20_000
 """The most hours, of all series together, whose totals are in memory."""
 
-Result = TypeVar("Result")
 _Hours = Mapping[SeriesHour, Totals]
 
 
@@ -93,7 +92,7 @@ class SampleWindows:
         hours = filled_hours(self._reads, self._twin_id, series, times_us)
         return [each async for each in hours if each.first_version <= self._version]
 
-    async def _of_each(
+    async def _of_each[Result](
         self, read: Callable[[str, range], Awaitable[Result]], numbers: range
     ) -> dict[str, Result]:
         """Returns what `read` does for each series that meets some hours, given those times."""

@@ -88,7 +88,7 @@ class Snapshot:
                 versions = {each: proven.get(each, 0) for each in twin_ids}
         return versions
 
-    async def twins(self, spool: Spool) -> AsyncGenerator[TwinAtHeight | None, None]:
+    async def twins(self, spool: Spool) -> AsyncGenerator[TwinAtHeight | None]:
         """Yields each listed twin; None if it is younger than the height, or hidden by now."""
         reading = deque[asyncio.Task[TwinAtHeight | None]]()
         try:
@@ -186,7 +186,7 @@ class Snapshot:
 
 async def updates_between(
     reads: Reads, twin_id: str, first: int, last: int
-) -> AsyncGenerator[TwinUpdate, None]:
+) -> AsyncGenerator[TwinUpdate]:
     """Yields a twin's updates from one version through another."""
     request = twin_requests.history(twin_id, first - 1)
     request.page_size = min(PAGE_SIZE, last - first + 1)

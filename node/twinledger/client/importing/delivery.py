@@ -188,7 +188,7 @@ class Delivery(Courier):
             for creation in comparison.creations:
                 group, cost, changes = [creation], creation.cost, waiting[creation.twins[0]]
                 while changes and len(group) < size and changes[-1].kind == "relationships":
-                    more = Cost(*map(add, cost, changes[-1].cost))
+                    more = Cost(*map(add, cost, changes[-1].cost, strict=False))
                     if changes[-1].twins[1] not in self._existing or room.share(more) > 1:
                         break
                     group, cost = [*group, changes.pop()], more

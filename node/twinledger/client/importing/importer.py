@@ -125,7 +125,9 @@ class Importer:
         warn((each for each in rest.warnings if each not in plan.warnings), may_raise=False)
         second = await self._send_quietly(rest, journal)
         return ImportResult(
-            ImportCounts(*map(add, astuple(first.recorded), astuple(second.recorded))),
+            ImportCounts(
+                *map(add, astuple(first.recorded), astuple(second.recorded), strict=False)
+            ),
             first.transactions + second.transactions,
             max(first.height, second.height),
             first.rejections + second.rejections,

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
@@ -63,7 +63,6 @@ else:
     private_module = deferred("twinledger.client.importing.samples.private")
     coverage = deferred("twinledger.rule_text.coverage")
 
-_Item = TypeVar("_Item")
 
 _NAMED_MODELS_MAX: Final = 50
 _TURN: Final = 100
@@ -401,9 +400,9 @@ def _model_writes(models: Sequence[Model], comparison: Comparison) -> Iterator[l
         ]
 
 
-async def _in_turns(
-    items: Iterable[_Item], note: Callable[[int], None], count: int
-) -> AsyncIterator[_Item]:
+async def _in_turns[Each](
+    items: Iterable[Each], note: Callable[[int], None], count: int
+) -> AsyncIterator[Each]:
     """Yields items, and counts the first `count` of them."""
     noted = 0
     for number, item in enumerate(items, start=1):

@@ -407,7 +407,7 @@ def sample_cells(twin: str, series: str, time_us: int, value: Any) -> list[str]:
 def in_order_of_time(hour: Hour) -> Hour:
     """Sorts samples. Those of one time keep their order."""
     times_us = hour.times_us
-    if all(map(le, times_us, times_us[1:])):
+    if all(map(le, times_us, times_us[1:], strict=False)):
         return hour
     return selected(hour, sorted(range(len(times_us)), key=times_us.__getitem__))
 
@@ -424,7 +424,7 @@ def _part(run: SampleRun, indexes: list[int]) -> SampleRun:
 
 
 def _by_hour(run: SampleRun, file: int) -> Iterator[tuple[int, Hour, Sequence[str]]]:
-    if not all(map(le, run.times_us, run.times_us[1:])):
+    if not all(map(le, run.times_us, run.times_us[1:], strict=False)):
         run = _part(run, sorted(range(len(run.lines)), key=run.times_us.__getitem__))
     samples = Hour(run.times_us, run.values, run.lines, [file] * len(run.lines))
     times_us, start = samples.times_us, 0

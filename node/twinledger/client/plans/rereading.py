@@ -3,23 +3,20 @@
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.client.connection.failures import Rejected
 from twinledger.ledger.errors import Code, LedgerError
 
 ATTEMPTS_MAX: Final = 8
 
-_Basis = TypeVar("_Basis")
-_Result = TypeVar("_Result")
 
-
-async def until_current(
-    basis: _Basis,
-    attempt: Callable[[_Basis], Awaitable[_Result]],
-    renew: Callable[[_Basis, Rejected], Awaitable[_Basis]],
+async def until_current[Basis, Result](
+    basis: Basis,
+    attempt: Callable[[Basis], Awaitable[Result]],
+    renew: Callable[[Basis, Rejected], Awaitable[Basis]],
     advice: str,
-) -> _Result:
+) -> Result:
     """Attempts a write. After a rejection `renew` reads again, or raises if that cannot help.
 
     The last VERSION_MISMATCH gets the `advice`.

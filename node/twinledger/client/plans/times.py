@@ -111,5 +111,5 @@ def _repeated(part: TwinKey, times_us: Sequence[int], recorded_us: Iterable[int]
 def _text(time_us: int) -> str:
     try:
         return Timestamp(time_us).isoformat()
-    except (ValueError, OverflowError):  # the ledger accepts any time of observation
+    except ValueError, OverflowError:  # the ledger accepts any time of observation
         return f"{time_us} microseconds"

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import replace
 from functools import partial
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 from twinledger.client.connection.failures import KeptOut, Rejected
 from twinledger.client.connection.nodes import RemoteNode
@@ -35,8 +35,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
 
-Result = TypeVar("Result")
-Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
+type Attempt[Result] = Callable[[Sequence[Operation]], Awaitable[Result]]
 """Submits or simulates the operations of one transaction."""
 
 _OF_A_FORM: Final = (Code.PATH_CONFLICT, Code.PROPERTY_NOT_FOUND, Code.MODEL_VIOLATION)
@@ -154,7 +153,7 @@ class Writer:
             await self.planner.lookout.after_firings(receipt)
         return receipt
 
-    async def send(
+    async def send[Result](
         self,
         plan: WritePlan,
         attempt: Attempt[Result],
@@ -184,7 +183,7 @@ class Writer:
             self.planner.forget(plan.meant)
             raise
 
-    async def _send_in_turn(
+    async def _send_in_turn[Result](
         self,
         plan: WritePlan,
         attempt: Attempt[Result],

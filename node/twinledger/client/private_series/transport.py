@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from io import SEEK_END, BytesIO
-from typing import IO, Any, Final, TypeVar
+from typing import IO, Any, Final
 
 import grpc.aio
 
@@ -35,8 +35,6 @@ _FAULTS_OF_ONE_NODE: Final = RETRYABLE | {
     Code.HOLDER_REFUSED,
 }
 """Another holder may do better. After any other refusal, it may not be a reader any more."""
-
-Answer = TypeVar("Answer")
 
 
 class SegmentTransport:
@@ -120,7 +118,7 @@ class SegmentTransport:
             if not page.entries:
                 break
             numbers = range(count + 1, record.segments + 1)
-            entries += map(SegmentEntry.decode, numbers, page.entries)
+            entries += map(SegmentEntry.decode, numbers, page.entries, strict=False)
         if chain_links(digest, (each.link for each in entries)) != record.digest:
             raise LedgerError(
                 Code.ANSWER_UNPROVEN, "the segments do not lead to their day's digest"
@@ -215,7 +213,7 @@ class SegmentTransport:
             Patience(self._session, ATTEMPT_SECONDS),
         )
 
-    async def _first(
+    async def _first[Answer](
         self,
         nodes: list[RemoteNode],
         call: Callable[[RemoteNode], Awaitable[Answer]],

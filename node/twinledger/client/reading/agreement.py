@@ -8,7 +8,7 @@ that at least one of them is honest.
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 import grpc.aio
 
@@ -25,8 +25,6 @@ from twinledger.client.connection.session import Session
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
 
-Answer = TypeVar("Answer")
-
 _ANSWER_SECONDS: Final = 3.0
 """How long one round waits for silent nodes."""
 _AGREE_SECONDS: Final = 10.0
@@ -34,7 +32,7 @@ _AGREE_SECONDS: Final = 10.0
 _PAUSE_SECONDS: Final = 0.3
 
 
-async def agreed(
+async def agreed[Answer](
     session: Session,
     members: int,
     read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]],
@@ -101,7 +99,7 @@ async def executed_height(session: Session) -> int:
     )
 
 
-def _best_supported(
+def _best_supported[Answer](
     answers: list[ReportedAnswer[Answer]], required: int
 ) -> ReportedAnswer[Answer] | None:
     """Returns the newest answer that `required` nodes give, or else the most frequent one.

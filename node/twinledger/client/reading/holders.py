@@ -90,7 +90,7 @@ class Holders:
         return failure.code in _FINAL and self.is_own(node)
 
 
-async def held_paths(session: Session, member: str) -> AsyncGenerator[HeldPath, None]:
+async def held_paths(session: Session, member: str) -> AsyncGenerator[HeldPath]:
     """Yields the paths that a member holds, page by page, as any one node reports them."""
     request = ListHeldRequest(member=names.member(member))
 

@@ -10,7 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import RETRYABLE
@@ -51,8 +51,6 @@ _SAVE_SECONDS: Final = 5.0
 """The minimum interval between writes of the head file; it is also written on close."""
 
 _SMALL_CLAIM_BYTES: Final = 8 << 10
-
-Checked = TypeVar("Checked")
 
 
 @dataclass(slots=True)
@@ -427,7 +425,9 @@ class LightClient:
             self._unsaved = b""
 
 
-async def _check_in_thread(node: RemoteNode, check: Callable[..., Checked], *args: Any) -> Checked:
+async def _check_in_thread[Checked](
+    node: RemoteNode, check: Callable[..., Checked], *args: Any
+) -> Checked:
     """Runs a check in a thread, so that verifying signatures does not block other calls."""
     try:
         return await asyncio.to_thread(check, *args)

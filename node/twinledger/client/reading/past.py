@@ -159,7 +159,7 @@ class Past:
                 await rebuild.add(update)
         return ""
 
-    async def _history(self, twin_id: str) -> AsyncGenerator[TwinUpdate, None]:
+    async def _history(self, twin_id: str) -> AsyncGenerator[TwinUpdate]:
         """Yields a twin's updates, or raises HISTORY_INCOMPLETE at the first that is unknown.
 
         A node that is trusted withholds only what concerns hidden parts. Otherwise nothing is

@@ -124,7 +124,7 @@ class PlainReads:
 
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest, *, as_hints: bool = False
-    ) -> AsyncGenerator[TwinSummary, None]:
+    ) -> AsyncGenerator[TwinSummary]:
         """Yields summaries of twins, page by page. They are all hints: none is proven."""
         del as_hints
 
@@ -142,7 +142,7 @@ class PlainReads:
 
     async def history(
         self, request: twin_service_pb2.GetHistoryRequest
-    ) -> AsyncGenerator[TwinUpdate, None]:
+    ) -> AsyncGenerator[TwinUpdate]:
         """Yields a twin's updates, page by page."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[TwinUpdate], int]:
@@ -215,7 +215,7 @@ class PlainReads:
 
     async def watch(
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None, *, segments: bool = False
-    ) -> AsyncGenerator[TwinUpdate, None]:
+    ) -> AsyncGenerator[TwinUpdate]:
         """Yields updates as they happen."""
         begin = after or await streams.newest(self._session)
         async for update in streams.watch(
@@ -234,7 +234,7 @@ class PlainReads:
         """Returns a block."""
         return await self._session.read(partial(read_block, height=height), timeout_seconds)
 
-    async def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block, None]:
+    async def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block]:
         """Yields blocks in order."""
         async for message in streams.blocks(self._session, from_height, to_height):
             yield Block.from_message(message)
@@ -302,7 +302,7 @@ class PlainReads:
 
     async def identities(
         self, request: consortium_service_pb2.ListIdentitiesRequest
-    ) -> AsyncGenerator[IdentityRecord, None]:
+    ) -> AsyncGenerator[IdentityRecord]:
         """Yields identities, page by page."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[IdentityRecord], str]:
@@ -341,7 +341,7 @@ class PlainReads:
 
     async def model_list(
         self, request: consortium_service_pb2.ListModelsRequest
-    ) -> AsyncGenerator[ModelRecord, None]:
+    ) -> AsyncGenerator[ModelRecord]:
         """Yields models, page by page."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[list[ModelRecord], str]:

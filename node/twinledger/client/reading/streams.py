@@ -6,7 +6,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import aclosing, contextmanager
 from dataclasses import replace
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 from grpc.aio import UnaryStreamCall
 
@@ -21,9 +21,6 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
-Message = TypeVar("Message")
-Checked = TypeVar("Checked")
-
 _SERVED_SECONDS: Final = 5.0
 """A stream that stays open this long counts as working, even if an idle chain sent nothing."""
 
@@ -32,8 +29,8 @@ _SILENT_SECONDS: Final = 30.0
 happened, but the node may also be withholding updates."""
 
 
-Stream: TypeAlias = "UnaryStreamCall[Any, Message]"
-BlockStream: TypeAlias = "Stream[ledger_service_pb2.StreamBlocksResponse]"
+type Stream[Message] = UnaryStreamCall[Any, Message]
+type BlockStream = Stream[ledger_service_pb2.StreamBlocksResponse]
 
 Updates = tuple[Sequence[twin_service_pb2.TwinUpdate], Cursor]
 """Updates, and the cursor at which the stream resumes if it breaks after them."""
@@ -56,7 +53,7 @@ async def watch(
     check: Check,
     *,
     segments: bool = False,
-) -> AsyncGenerator[TwinUpdate, None]:
+) -> AsyncGenerator[TwinUpdate]:
     """Yields every update after a cursor, in chain order, without gaps and without end."""
     cursor = after
 
@@ -82,7 +79,7 @@ async def watch(
 
 async def blocks(
     session: Session, from_height: int, to_height: int | None
-) -> AsyncGenerator[block_pb2.Block, None]:
+) -> AsyncGenerator[block_pb2.Block]:
     """Yields blocks in order, each once; without `to_height` it follows the chain endlessly."""
     height = from_height
     if to_height is not None and height > to_height:
@@ -131,7 +128,7 @@ def after_block(height: int) -> Cursor:
     return Cursor(height, WHOLE_BLOCK)
 
 
-async def resumable(history: AsyncGenerator[TwinUpdate, None]) -> AsyncGenerator[TwinUpdate, None]:
+async def resumable(history: AsyncGenerator[TwinUpdate]) -> AsyncGenerator[TwinUpdate]:
     """Yields a history's updates, each with a cursor from which a watch drops none of the rest.
 
     Each waits for the next one, because its transaction may go on in the next page.
@@ -158,7 +155,7 @@ def before_its_transaction(update: TwinUpdate) -> TwinUpdate:
     return replace(update, cursor=before)
 
 
-async def resuming(
+async def resuming[Message, Checked](
     session: Session,
     open_stream: Callable[[RemoteNode], "Stream[Message]"],
     check: Callable[[Message], Awaitable[Checked]],
@@ -201,7 +198,7 @@ async def resuming(
 
 
 @contextmanager
-def _cancelling(call: "Stream[Message]") -> Iterator[AsyncIterator[Message]]:
+def _cancelling[Message](call: Stream[Message]) -> Iterator[AsyncIterator[Message]]:
     """Yields a call's messages, and ends it afterwards: a dropped call stays open at its node."""
     try:
         yield aiter(call)
@@ -209,7 +206,7 @@ def _cancelling(call: "Stream[Message]") -> Iterator[AsyncIterator[Message]]:
         call.cancel()
 
 
-async def _next(stream: AsyncIterator[Message]) -> Message | None:
+async def _next[Message](stream: AsyncIterator[Message]) -> Message | None:
     """Returns the next message; None at the end of the stream, or if gRPC cannot parse it."""
     async with asyncio.timeout(_SILENT_SECONDS):
         return await anext(stream, None)

@@ -53,7 +53,7 @@ class Listing:
         """Returns whether a twin passes the filters, once `summaries` has begun."""
         return matches(twin, self._request) and (not self._family or twin.model in self._family)
 
-    async def summaries(self, *, as_hints: bool = False) -> AsyncGenerator[TwinSummary, None]:
+    async def summaries(self, *, as_hints: bool = False) -> AsyncGenerator[TwinSummary]:
         """Yields the twins in the order of their ids; with `as_hints` they are not proven."""
         name = self._request.model
         if name and not self._subtypes:
@@ -66,9 +66,7 @@ class Listing:
             async for twin in twins:
                 yield twin
 
-    async def after(
-        self, twin_id: str, *, as_hints: bool = False
-    ) -> AsyncGenerator[TwinSummary, None]:
+    async def after(self, twin_id: str, *, as_hints: bool = False) -> AsyncGenerator[TwinSummary]:
         """Yields as `summaries` does, but the twins after an id, once that has begun."""
         self._request.after_id = twin_id
         async with aclosing(self._reads.summaries(self._request, as_hints=as_hints)) as twins:
@@ -77,7 +75,7 @@ class Listing:
                     yield twin
 
 
-async def whole_twins(reads: Reads, listing: Listing) -> AsyncGenerator[Twin, None]:
+async def whole_twins(reads: Reads, listing: Listing) -> AsyncGenerator[Twin]:
     """Yields the twins of a list in its order, with their properties and relationships.
 
     Pages are not proven until one names a twin that is not there: a node may have invented it, and
@@ -99,8 +97,8 @@ async def whole_twins(reads: Reads, listing: Listing) -> AsyncGenerator[Twin, No
 
 
 async def _read_ahead(
-    reads: Reads, summaries: AsyncGenerator[TwinSummary, None]
-) -> AsyncGenerator[tuple[str, Twin | None], None]:
+    reads: Reads, summaries: AsyncGenerator[TwinSummary]
+) -> AsyncGenerator[tuple[str, Twin | None]]:
     """Yields each id with its twin; with None if that is not found, or has been hidden since."""
 
     async def read(twin_id: str) -> tuple[str, Twin | None]:

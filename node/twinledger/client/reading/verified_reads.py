@@ -12,7 +12,7 @@ returned.
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, TypeAlias, cast
 
 from twinledger.client import proofs
 from twinledger.client.connection.all_members import ReportedAnswer
@@ -77,7 +77,6 @@ else:
     verified_models = deferred("twinledger.client.reading.verified_models")
     verified_streams = deferred("twinledger.client.reading.verified_streams")
 
-Answer = TypeVar("Answer")
 
 _PRIVATE_SERIES_SINCE = 3
 _FIRST_SECONDS = 4.0
@@ -190,7 +189,7 @@ class VerifiedReads:
 
     async def summaries(
         self, request: twin_service_pb2.ListTwinsRequest, *, as_hints: bool = False
-    ) -> AsyncGenerator[TwinSummary, None]:
+    ) -> AsyncGenerator[TwinSummary]:
         """Yields proven summaries, perhaps not all; `as_hints` proves only each page's end."""
         attempt = partial(self._summary_page, request, as_hints)
         while True:
@@ -229,9 +228,7 @@ class VerifiedReads:
             next_id = _last_certified([each for each in ids if each in twins])
         return [twins[each] for each in ids if each in twins], next_id
 
-    def history(
-        self, request: twin_service_pb2.GetHistoryRequest
-    ) -> AsyncGenerator[TwinUpdate, None]:
+    def history(self, request: twin_service_pb2.GetHistoryRequest) -> AsyncGenerator[TwinUpdate]:
         """Yields a twin's updates, up to its proven version at the time of the call."""
         return verified_streams.history(self._light, request)
 
@@ -296,7 +293,7 @@ class VerifiedReads:
 
     def watch(
         self, twin_ids: Sequence[str], prefix: str, after: Cursor | None, *, segments: bool = False
-    ) -> AsyncGenerator[TwinUpdate, None]:
+    ) -> AsyncGenerator[TwinUpdate]:
         """Yields proven updates as they are certified; completeness is not proven."""
         return verified_streams.watch(self._light, twin_ids, prefix, after, segments=segments)
 
@@ -342,7 +339,7 @@ class VerifiedReads:
 
         return await self._session.read(attempt, timeout_seconds)
 
-    def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block, None]:
+    def blocks(self, from_height: int, to_height: int | None) -> AsyncGenerator[Block]:
         """Yields blocks in order, each once it is certified."""
         return verified_streams.blocks(self._light, from_height, to_height)
 
@@ -377,7 +374,7 @@ class VerifiedReads:
         )
         return proven or await self._plain.explanation(twin_id, path, identity, timeout_seconds)
 
-    async def _uncertified(
+    async def _uncertified[Answer](
         self,
         read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]],
         timeout_seconds: float | None,
@@ -404,7 +401,7 @@ class VerifiedReads:
         answer = await agreed(self._session, members, read, timeout_seconds)
         return answer if answer.height >= trust.size else None
 
-    async def _before_first_head(
+    async def _before_first_head[Answer](
         self,
         read: Callable[[RemoteNode, float], Awaitable[tuple[int, Answer]]],
         timeout_seconds: float | None,
@@ -467,7 +464,7 @@ class VerifiedReads:
 
     async def identities(
         self, request: consortium_service_pb2.ListIdentitiesRequest
-    ) -> AsyncGenerator[IdentityRecord, None]:
+    ) -> AsyncGenerator[IdentityRecord]:
         """Yields proven identities; completeness is not proven."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[IdentityRecord], str]:
@@ -530,7 +527,7 @@ class VerifiedReads:
 
     async def model_list(
         self, request: consortium_service_pb2.ListModelsRequest
-    ) -> AsyncGenerator[ModelRecord, None]:
+    ) -> AsyncGenerator[ModelRecord]:
         """Yields proven models; completeness is not proven."""
 
         async def attempt(node: RemoteNode, seconds: float) -> tuple[Iterable[ModelRecord], str]:

@@ -36,7 +36,7 @@ Updates = Sequence[twin_service_pb2.TwinUpdate]
 
 async def blocks(
     light: LightClient, from_height: int, to_height: int | None
-) -> AsyncGenerator[Block, None]:
+) -> AsyncGenerator[Block]:
     """Yields blocks in order, each proven under a head that covers it."""
     due, parent, size, certified = from_height, b"", 0, -1
     run: list[block_pb2.Block] = []
@@ -91,7 +91,7 @@ async def _prove_last(light: LightClient, height: int, header: bytes) -> None:
 
 async def history(
     light: LightClient, request: twin_service_pb2.GetHistoryRequest
-) -> AsyncGenerator[TwinUpdate, None]:
+) -> AsyncGenerator[TwinUpdate]:
     """Yields a twin's updates in order and without gaps, up to its proven version."""
     version, height = await twin_version(light, request.twin_id)
     # Any node that serves the pages must have reached this height.
@@ -142,7 +142,7 @@ async def watch(
     after: Cursor | None,
     *,
     segments: bool = False,
-) -> AsyncGenerator[TwinUpdate, None]:
+) -> AsyncGenerator[TwinUpdate]:
     """Yields the proven updates of some twins, or of all, in chain order."""
 
     async def checked(

@@ -7,7 +7,7 @@ on, so a panel names a private property but never has its value. `repr` stays as
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 from twinledger.client.records.differences import DifferenceKind, TwinDiff
 from twinledger.client.records.receipts import TransactionReceipt
@@ -22,7 +22,6 @@ from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import Action, Origin
 from twinledger.twins.series.range_totals import Totals
 
-Record = TypeVar("Record")
 Row: TypeAlias = Sequence[str]
 
 _ROWS_MAX: Final = 30
@@ -80,7 +79,7 @@ def _html(text: str, length_max: int = _CELL_LENGTH_MAX) -> str:
     return f'<code style="{style}">{escape(printable(text, length_max))}</code>'
 
 
-def displays(kind: type[Record], panel_of: Callable[[Record], Panel]) -> None:
+def displays[Record](kind: type[Record], panel_of: Callable[[Record], Panel]) -> None:
     """Makes a class use a panel. IPython prefers a class's own `repr` to an inherited method."""
 
     def html(record: Record) -> str:

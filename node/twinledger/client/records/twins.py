@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from twinledger.client.operations import Operation
 from twinledger.client.records.content import OpenedContent
@@ -37,10 +37,8 @@ if TYPE_CHECKING:
 else:
     gaps_module = deferred("twinledger.proofs.series.gaps")
 
-Item = TypeVar("Item")
 
-
-class ByPath(dict[str, Item]):
+class ByPath[Item](dict[str, Item]):
     """A dict whose keys are paths in the ledger's form. A look-up also takes their own names."""
 
     def __missing__(self, name: str) -> Item:
@@ -55,10 +53,10 @@ class ByPath(dict[str, Item]):
 
     def get(self, name: str, default: Any = None) -> Any:
         """Returns the item at a path or name, or else the default."""
-        return self[name] if name in self else default  # noqa: SIM401 - this is `get`
+        return self[name] if name in self else default
 
 
-def _by_path(items: dict[str, Item]) -> dict[str, Item]:
+def _by_path[Item](items: dict[str, Item]) -> dict[str, Item]:
     """Returns a plain dict unless a path has an escape, since some libraries take no subclass."""
     return ByPath(items) if any(MARKER in path for path in items) else items
 

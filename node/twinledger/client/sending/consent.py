@@ -42,7 +42,7 @@ def consenting(
 
 @contextmanager
 def _added(more: Consent) -> Iterator[None]:
-    token = _consent.set(Consent(*map(max, current_consent(), more)))
+    token = _consent.set(Consent(*map(max, current_consent(), more, strict=False)))
     try:
         yield
     finally:

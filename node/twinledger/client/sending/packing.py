@@ -1,14 +1,12 @@
 """Divides operations among as few transactions of one author as the ledger's limits allow."""
 
 from collections.abc import Iterable, Iterator
-from typing import Final, NamedTuple, Self, TypeVar
+from typing import Final, NamedTuple, Self
 
 from twinledger.client.operations import Operation
 from twinledger.ledger.limits import Limits
 from twinledger.twins.operations.parsed import work_of_operations
 from twinledger.twins.operations.registry import read_operation
-
-_Item = TypeVar("_Item")
 
 _ENVELOPE_BYTES: Final = 512
 """More than a transaction of one author has besides its operations."""
@@ -61,13 +59,13 @@ class Room(NamedTuple):
         """Returns how many transactions a cost fills."""
         return max(cost.size / self.size, cost.work / self.work)
 
-    def pack(self, items: Iterable[tuple[str, Cost, _Item]]) -> Iterator[list[_Item]]:
+    def pack[Item](self, items: Iterable[tuple[str, Cost, Item]]) -> Iterator[list[Item]]:
         """Yields the items of each transaction, in order. One that is too large stands alone.
 
         Each item comes with its subject and its cost. Neighbours with the same subject count as one
         operation.
         """
-        packed: list[_Item] = []
+        packed: list[Item] = []
         size = work = operations = 0
         previous, size_max = None, min(self.size, PACKED_BYTES_MAX)
         for subject, cost, item in items:

@@ -147,7 +147,7 @@ def _sign(group: Sequence[Draft]) -> list[SignedTransaction]:
         return [group[0].signed()]
     ids = [draft.id for draft in group]
     by_author = [sign_group(ids, author.key) for author in group[0].authors]
-    return list(map(Draft.with_signatures, group, zip(*by_author, strict=True)))
+    return list(map(Draft.with_signatures, group, zip(*by_author, strict=True), strict=False))
 
 
 _Waiting: TypeAlias = "dict[Draft, asyncio.Future[SignedTransaction]]"

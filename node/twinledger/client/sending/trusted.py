@@ -13,7 +13,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Deadline, Pauses
 from twinledger.client.connection.failures import (
@@ -29,8 +29,6 @@ from twinledger.inputs.findings import Finding
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
-
-_Answer = TypeVar("_Answer")
 
 _OF_ONE_NODE: Final = RETRYABLE | {Code.NOT_A_READER}
 _TOO_FEW: Final = (
@@ -117,23 +115,23 @@ async def ask_besides(
     return len(answered) > 1
 
 
-async def trusted_answers(
+async def trusted_answers[Answer](
     session: Session,
-    call: Callable[[RemoteNode, float], Awaitable[_Answer]],
-    substance: Callable[[_Answer], bytes],
+    call: Callable[[RemoteNode, float], Awaitable[Answer]],
+    substance: Callable[[Answer], bytes],
     seconds: float | None,
     members: int | None = None,
     *,
     takes_lone_word: bool = False,
     recipient: RemoteNode | None = None,
-) -> list[_Answer]:
+) -> list[Answer]:
     """Returns the own member's answer, or those of enough `members` with the same substance.
 
     If it `takes_lone_word` for samples to a `recipient`, that must be the recipient's word.
     """
     deadline, pauses = Deadline(session.seconds(seconds)), Pauses(session.nodes)
     while True:
-        votes: dict[bytes, dict[str, _Answer]] = {}
+        votes: dict[bytes, dict[str, Answer]] = {}
         failures = []
         lone = await _lone_member(session, recipient, deadline) if takes_lone_word else None
         # The lone member comes first, so that no other's answer is passed over.

@@ -106,7 +106,11 @@ class SeriesTerms:
 
     def gone(self, time_us: int, after_height: int = 0) -> list[range]:
         """Returns the periods that have expired at a time, or were erased above a height."""
-        periods = [] if after_height else [*map(range, self.gone_us[::2], self.gone_us[1::2])]
+        periods = (
+            []
+            if after_height
+            else [*map(range, self.gone_us[::2], self.gone_us[1::2], strict=False)]
+        )
         for each in self.bindings:
             if each.erased > after_height:
                 periods.append(range(each.from_us, each.to_us))

@@ -3,7 +3,7 @@
 import dataclasses
 from collections.abc import Iterable, Sequence
 from datetime import datetime
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import UNCHECKED, Count, FiniteSeconds, Seconds, Time
@@ -31,9 +31,6 @@ from twinledger.client.typed.parts import (
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
-
-Shape = TypeVar("Shape", bound=Properties)
-Payload = TypeVar("Payload")
 
 
 @checked_methods
@@ -172,7 +169,7 @@ class TypedTwins:
         await self._checks.after_write(source_id, [link.owner], [receipt], timeout_seconds)
         return receipt
 
-    async def command(
+    async def command[Payload](
         self,
         twin_id: TwinName,
         request: Annotated[TypedRequest[Payload], UNCHECKED],
@@ -197,7 +194,7 @@ class TypedTwins:
         )
         return TypedOutcome(request, outcome)
 
-    async def get(
+    async def get[Shape: Properties](
         self,
         twin_id: TwinName,
         kind: Annotated[type[Shape], UNCHECKED],
@@ -213,7 +210,7 @@ class TypedTwins:
         )
         return await self.convert(twin, kind, private=private, timeout_seconds=timeout_seconds)
 
-    async def convert(
+    async def convert[Shape: Properties](
         self,
         twin: Twin,
         kind: Annotated[type[Shape], UNCHECKED],
@@ -237,7 +234,7 @@ class TypedTwins:
         reported = from_paths(kind, source.reported, f"{twin.id}'s reported")
         return TypedTwin(twin, reported, from_paths(kind, source.desired, f"{twin.id}'s desired"))
 
-    async def samples(
+    async def samples[Payload](
         self,
         twin_id: TwinName,
         series: Annotated[TelemetryType[Payload], UNCHECKED],

@@ -8,7 +8,7 @@ default value knows its name, so that ``Pump.motor.rpm`` is the series ``motor/r
 from collections.abc import Iterable, Mapping
 from copy import copy, deepcopy
 from dataclasses import MISSING, dataclass, fields
-from typing import Any, ClassVar, Generic, Self, TypeVar, get_args
+from typing import Any, ClassVar, Self, get_args
 
 from twinledger.arguments.forms import Time
 from twinledger.client.commands import CommandOutcome, CommandStatus
@@ -22,9 +22,6 @@ from twinledger.ledger.escapes import segment_name
 from twinledger.ledger.frozen import frozen
 from twinledger.twins.commands import Command
 
-Item = TypeVar("Item")
-Answer = TypeVar("Answer")
-
 
 @dataclass(frozen=True, kw_only=True)
 class Properties:
@@ -36,9 +33,6 @@ class Properties:
     def __set_name__(self, owner: type, name: str) -> None:
         if issubclass(owner, Properties):  # a program's own class may hold a value too
             object.__setattr__(self, "_component", (owner, name.removesuffix("_")))
-
-
-Shape_co = TypeVar("Shape_co", bound=Properties, covariant=True)
 
 
 def by_path(properties: Properties | Fields) -> dict[str, Value]:
@@ -61,7 +55,9 @@ def _is_geometry(value: Properties | Fields) -> bool:
     return any(each.default is MISSING for each in fields(value))
 
 
-def from_paths(kind: type[Shape_co], values: Mapping[str, PropertyValue], top: str) -> Shape_co:
+def from_paths[Shape: Properties](
+    kind: type[Shape], values: Mapping[str, PropertyValue], top: str
+) -> Shape:
     """Returns a twin's section as a model's class, which leaves out a subtype's properties."""
     tree: dict[str, Any] = {}
     for path in sorted(values):  # an object may be stored field by field
@@ -75,7 +71,7 @@ def from_paths(kind: type[Shape_co], values: Mapping[str, PropertyValue], top: s
     return _from_tree(kind, tree, top)
 
 
-def _from_tree(kind: type[Shape_co], tree: Any, path: str) -> Shape_co:
+def _from_tree[Shape: Properties](kind: type[Shape], tree: Any, path: str) -> Shape:
     if not isinstance(tree, dict):
         raise LedgerError(Code.WRONG_CLASS, f"{path} is no component")
     values = {}
@@ -130,7 +126,7 @@ class TypedSamples:
     samples: Samples
 
 
-class TelemetryType(_Part, Generic[Item]):
+class TelemetryType[Item](_Part):
     """A model's telemetry, with the type of its samples."""
 
     def __call__(self, pairs: Iterable[tuple[Time, Item]]) -> TypedSamples:
@@ -144,7 +140,7 @@ class TelemetryType(_Part, Generic[Item]):
         return item
 
 
-class _Answered(_Part, Generic[Answer]):
+class _Answered[Answer](_Part):
     def answer(self, result: Answer) -> Value:
         """Returns a result as `twins.answer` takes it."""
         return to_ledger(result)
@@ -156,14 +152,14 @@ class _Answered(_Part, Generic[Answer]):
 
 
 @dataclass(frozen=True)
-class TypedRequest(Generic[Answer]):
+class TypedRequest[Answer]:
     """A command with its value, for `ledger.typed.command`."""
 
     command: _Answered[Answer]
     value: Value
 
 
-class CommandType(_Answered[Answer], Generic[Item, Answer]):
+class CommandType[Item, Answer](_Answered[Answer]):
     """A model's command, with the types of its request and its response."""
 
     def __call__(self, value: Item) -> TypedRequest[Answer]:
@@ -179,7 +175,7 @@ class CommandType(_Answered[Answer], Generic[Item, Answer]):
         return value
 
 
-class BareCommandType(_Answered[Answer]):
+class BareCommandType[Answer](_Answered[Answer]):
     """A model's command whose request has no value, with the type of its response."""
 
     def __call__(self) -> TypedRequest[Answer]:
@@ -188,7 +184,7 @@ class BareCommandType(_Answered[Answer]):
 
 
 @dataclass(frozen=True)
-class TypedOutcome(Generic[Answer]):
+class TypedOutcome[Answer]:
     """The outcome of a request.
 
     Attributes:
@@ -217,7 +213,7 @@ class TypedLink:
     properties: Any
 
 
-class RelationshipType(_Part, Generic[Item]):
+class RelationshipType[Item](_Part):
     """A model's relationship, with the class of its properties; None if it has none."""
 
     _SEPARATOR: ClassVar[str] = "."
@@ -234,7 +230,7 @@ class RelationshipType(_Part, Generic[Item]):
 
 
 @dataclass(frozen=True)
-class TypedTwin(Generic[Shape_co]):
+class TypedTwin[Shape: Properties]:
     """A twin whose values have the types of its model.
 
     A property is None if it is not set, if this identity cannot read it, or if it is private and
@@ -248,13 +244,13 @@ class TypedTwin(Generic[Shape_co]):
     """
 
     twin: Twin
-    reported: Shape_co
-    desired: Shape_co
+    reported: Shape
+    desired: Shape
 
     def __repr__(self) -> str:
         return f"<{type(self.reported).__name__} {self.twin.id}, version {self.twin.version}>"
 
-    def latest(self, series: TelemetryType[Item]) -> Item | None:
+    def latest[Item](self, series: TelemetryType[Item]) -> Item | None:
         """Returns the value of a series' latest sample; None if it has none.
 
         Raises:
@@ -267,7 +263,7 @@ class TypedTwin(Generic[Shape_co]):
         value = self.twin.latest.get(series.name)
         return None if value is None else series.read(value)
 
-    def related(self, relationship: RelationshipType[Item]) -> dict[str, Item]:
+    def related[Item](self, relationship: RelationshipType[Item]) -> dict[str, Item]:
         """Returns the ids of a relationship's targets, each with the relationship's properties."""
         self._require_own(relationship)
         links = (each for each in self.twin.relationships if each.name == relationship.name)

@@ -86,7 +86,7 @@ def from_ledger(kind: Any, value: PropertyValue, path: str) -> Any:
             return _instance(kind, value, path)
         if origin is Literal and value in arguments:
             return value
-    except (ValueError, TypeError, OverflowError):
+    except ValueError, TypeError, OverflowError:
         pass  # not chained, because its text may quote a private value
     raise LedgerError(
         Code.WRONG_CLASS, f"{printable(path, 200)} has a value that is no {kind.__name__}"

@@ -316,13 +316,13 @@ class Reader:
 def _headers(record: Any) -> Sequence[tuple[str, bytes | None]]:
     try:
         return record.headers() or ()
-    except (UnicodeDecodeError, SystemError):  # a name that is not UTF-8 must not stop a partition
+    except UnicodeDecodeError, SystemError:  # a name that is not UTF-8 must not stop a partition
         return ()
 
 
 async def messages_in(
     cluster: Cluster, partition: Partition, offsets: range
-) -> AsyncGenerator[Message, None]:
+) -> AsyncGenerator[Message]:
     """Yields the messages that a partition has at some offsets."""
     if offsets:
         async with aclosing(Reader(cluster, {partition: offsets.start})) as reader:

@@ -100,7 +100,7 @@ async def _rejections(
 
 async def check(
     settings: Settings, identity: Identity
-) -> AsyncGenerator[tuple[str, str | LedgerError], None]:
+) -> AsyncGenerator[tuple[str, str | LedgerError]]:
     """Yields each thing that it tried, with a remark or an error. It does not join the group."""
     cluster: Cluster | None = None
     try:

@@ -198,7 +198,7 @@ class Letters:
         text = note.model_copy(update={"has_copy": False, "spans": []}).model_dump_json().encode()
         return Message(*self.partition, 0, 0, key, b"", [(_KEY, None), (_NOTE, text)])
 
-    async def read(self, offsets: range) -> AsyncGenerator[tuple[Message, Letter], None]:
+    async def read(self, offsets: range) -> AsyncGenerator[tuple[Message, Letter]]:
         """Yields each record that is a letter, whether or not it counts."""
         async with aclosing(messages_in(self._cluster, self.partition, offsets)) as records:
             async for record in records:
@@ -214,7 +214,7 @@ class Letters:
 
     async def waiting(
         self, positions: Positions, start: Position, end: int
-    ) -> AsyncGenerator[tuple[Message, Letter, bool], None]:
+    ) -> AsyncGenerator[tuple[Message, Letter, bool]]:
         """Yields the letters that wait for a retry, and whether each counts already or may yet.
 
         No others before `end` will ever count, if that was read before the positions.
@@ -240,7 +240,7 @@ class Letters:
 
     async def _replaced(
         self, offsets: range, replacements: Mapping[bytes | None, Letter | None]
-    ) -> AsyncGenerator[tuple[Message, Letter], None]:
+    ) -> AsyncGenerator[tuple[Message, Letter]]:
         """Yields a replacement at the offset that it stands for, so no retry takes both."""
         pending = sorted(filter(None, replacements.values()), key=lambda it: -it.note.stands_for)
 

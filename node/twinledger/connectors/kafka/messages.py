@@ -178,7 +178,7 @@ class Mapper:
                 known[2], row_id = time_us, first_id + len(items)
                 row = Row("sample", known[0], known[1], time_us, encode(value), row_id, route.unit)
                 items.append((route, row, 0))
-        except (ValueError, KeyError, TypeError, RecursionError, LedgerError):
+        except ValueError, KeyError, TypeError, RecursionError, LedgerError:
             return None  # the general path names the reason
         self._report_doubts(topic)
         return items

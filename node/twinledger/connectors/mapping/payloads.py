@@ -179,7 +179,7 @@ def time_of(
                 return microseconds(stated)
             return clocks.local_time_us(series, stated, mapping.time_zone, arrival_us)
         number = json_form.parse(time) if isinstance(time, str) else time
-    except (ValueError, OverflowError, LedgerError):
+    except ValueError, OverflowError, LedgerError:
         raise unreadable(f"{excerpt(time)} is not a time") from None
     if type(number) not in (int, float) or not abs(number) < _NUMBER_MAX:
         raise unreadable(f"it has no time at {mapping.time_at}")

@@ -19,7 +19,7 @@ _NO_TWIN: Final = "(check)"
 
 async def check(
     settings: Settings, identity: Identity
-) -> AsyncGenerator[tuple[str, str | LedgerError], None]:
+) -> AsyncGenerator[tuple[str, str | LedgerError]]:
     """Yields each thing that it tried, with a remark or an error. A connector may be running."""
     try:
         async with open_session(settings.broker, trial=True) as session:

@@ -39,7 +39,7 @@ _PRIVATE_UNITS_PER_TRANSACTION: Final = 16
 _HISTORY_READ: Final = 1 << ua.AccessLevel.HistoryRead
 
 
-async def check(settings: Settings, identity: Identity) -> AsyncGenerator[Result, None]:
+async def check(settings: Settings, identity: Identity) -> AsyncGenerator[Result]:
     """Yields each thing that it tried, with a remark or an error. A connector may be running."""
     variables = [Variable(each) for each in settings.variables]
     try:

@@ -8,7 +8,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from asyncua import ua
 from asyncua.client.client import Client
@@ -27,8 +27,6 @@ from twinledger.files.text import as_utf8
 from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
-
-_Item = TypeVar("_Item")
 
 TIMEOUT_SECONDS: Final = 30.0
 _GOODBYE_SECONDS: Final = 2.0
@@ -86,7 +84,7 @@ _LIMIT_NODES: Final = Limits(
 )
 
 
-def batches(items: Sequence[_Item], size: int) -> Iterator[Sequence[_Item]]:
+def batches[Item](items: Sequence[Item], size: int) -> Iterator[Sequence[Item]]:
     """Yields the items in parts of at most this size."""
     return (items[start : start + size] for start in range(0, len(items), size))
 
@@ -179,7 +177,7 @@ class Session:
         name = NodeName(uri or self._namespaces[index], node.Identifier)
         return name if self.has_namespace(name) and name.identifier not in (None, "", b"") else None
 
-    async def call(self, request: Any, response_type: type[_Item]) -> _Item:
+    async def call[Item](self, request: Any, response_type: type[Item]) -> Item:
         """Sends a request, and returns its response."""
         with _typed_errors(self._server):
             protocol: Any = self._client.uaclient.protocol

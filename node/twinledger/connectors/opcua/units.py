@@ -56,8 +56,8 @@ async def read_units(session: Session, nodes: Sequence[ua.NodeId]) -> list[str |
 def _path_to_unit(node: ua.NodeId) -> ua.BrowsePath:
     step = ua.RelativePathElement(
         ua.NodeId(ua.Int32(ObjectIds.HasProperty)),
-        IsInverse=False,  # type: ignore[arg-type]
-        IncludeSubtypes=True,  # type: ignore[arg-type]
+        IsInverse=False,
+        IncludeSubtypes=True,
         TargetName=ua.QualifiedName("EngineeringUnits", 0),
     )
     return ua.BrowsePath(node, ua.RelativePath([step]))

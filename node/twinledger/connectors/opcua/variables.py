@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, StrEnum, auto
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from twinledger.client import Value
 from twinledger.connectors.opcua.settings import VariableMapping
@@ -106,8 +106,8 @@ class Variable:
         position = mark(_POSITION + self.subject)
         self.has_position = position is not None
         self.started_us: int = mark(_START + self.subject) or 0
-        stored: tuple[int, int, int, int, str, int, int, bool]
-        stored = (*(position or (0, 0, 0, 0, "", 0)), 0, False)[:8]
+        padded = (*(position or (0, 0, 0, 0, "", 0)), 0, False)[:8]
+        stored = cast("tuple[int, int, int, int, str, int, int, bool]", padded)
         self.latest_us, self.highest_us, self.bad_us, self.watched_us = stored[:4]
         self.stored_unit, self.checked_us, self.server_us, self.is_stuck = stored[4:]
         self.phase, self.unit, self.subscribed_us, self.queue_size = Phase.BEHIND, "", 0, 1

@@ -156,6 +156,6 @@ def base64_bytes(text: bytes) -> bytes | None:
     """Decodes base64; returns None if it is invalid or not the canonical form of its bytes."""
     try:
         decoded = base64.b64decode(text, validate=True)
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         return None
     return decoded if base64.b64encode(decoded) == text else None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from google.protobuf.message import Message
 
@@ -17,16 +17,13 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import Event
 from twinledger.ledger.state import StateDraft
 
-M = TypeVar("M", bound=Message)
-V = TypeVar("V")
-
 HASH_SIZE: Final = 32
 JOIN_FILE_BYTES_MAX: Final = 16_384
 REASON_BYTES_MAX: Final = 1_000
 
 
 @dataclass(frozen=True, kw_only=True)
-class OperationKind(Generic[M, V]):
+class OperationKind[M: Message, V]:
     """Everything that the ledger knows about one kind of operation.
 
     Attributes:

@@ -48,7 +48,7 @@ class KeyReference:
         """
         try:
             content = json.loads(plain_text(file.raw))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             if b'"location"' in file.raw:  # else a harmless mode would be blamed
                 raise unusable(file.path, "it is not JSON in UTF-8") from None
             return None  # the reader of private keys says what is wrong

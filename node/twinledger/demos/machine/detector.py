@@ -28,7 +28,7 @@ class Detector:
 
     def __init__(self) -> None:
         self._last_day: deque[float] = deque(maxlen=READINGS_A_DAY)
-        self._scorer: Any = GaussianScorer(grace_period=_LEARNING_HOURS)  # type: ignore[no-untyped-call]
+        self._scorer: Any = GaussianScorer(grace_period=_LEARNING_HOURS)
 
     def scores(self, readings: Iterable[tuple[int, float]]) -> dict[int, float]:
         """Takes the next readings, and returns the score of each full hour by its time."""

@@ -60,7 +60,7 @@ def is_archive(path: Path) -> bool:
                 return bool(_MARK.search(stream.read(_MANIFEST_BYTES_MAX)))
         with open_zip(path, path.name) as package, package.open(manifest.MANIFEST) as member:
             return bool(_MARK.search(member.read(_MANIFEST_BYTES_MAX)))
-    except (OSError, KeyError, LedgerError):
+    except OSError, KeyError, LedgerError:
         return False
 
 
@@ -231,7 +231,7 @@ class _Archive:
     def _open(self, member: str) -> IO[bytes]:
         try:
             return self._open_member(member)
-        except (KeyError, FileNotFoundError):
+        except KeyError, FileNotFoundError:
             raise LedgerError(Code.FILE_UNREADABLE, f"{self._name} lacks {member}") from None
 
 

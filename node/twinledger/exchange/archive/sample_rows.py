@@ -117,7 +117,7 @@ def _times_us(cells: list[str]) -> list[int]:
     by_cell, has_zone = iso_times(cells) or ({}, False)
     try:
         return [by_cell[it] if has_zone else microseconds(read_iso(it)) for it in cells]
-    except (LedgerError, ValueError):
+    except LedgerError, ValueError:
         raise ValueError("a time is written like 2026-03-01T08:00:00Z") from None
 
 

@@ -77,7 +77,7 @@ def _parsed(content: bytes, name: str) -> Any:
         line = text.count("\n", 0, error._i if error._i >= 0 else None) + 1  # noqa: SLF001
         why = printable(error._why[:200])  # noqa: SLF001 - its own text quotes the base
         detail = f"{name} (line {line}) is damaged or truncated Turtle: {why}"
-    except (AssertionError, AttributeError, IndexError, ValueError):  # rdflib's, mostly at the end
+    except AssertionError, AttributeError, IndexError, ValueError:  # rdflib's, mostly at the end
         detail = f"{name} is damaged or truncated Turtle"
     raise LedgerError(Code.FILE_UNREADABLE, detail)
 

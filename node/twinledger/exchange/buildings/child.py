@@ -69,7 +69,7 @@ def read_in_child(reader: Reader, path: Path, name: str) -> Iterator[Record]:
         except TimeoutError:
             detail = f"{reader.library} did not finish {name} in {patience_s:,.0f} seconds"
             raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; it may be damaged") from None
-        except (EOFError, OSError, pickle.UnpicklingError):
+        except EOFError, OSError, pickle.UnpicklingError:
             detail = f"{reader.library} crashed on {name}; it is damaged, or memory ran out"
             raise LedgerError(Code.FILE_UNREADABLE, detail) from None
         finally:

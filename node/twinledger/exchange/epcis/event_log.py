@@ -82,6 +82,6 @@ def events_in(values: Iterable[Any]) -> Iterator[Event | None]:
 def _event(text: Any) -> Event | None:
     try:
         sensed(event := read_event(json.loads(text)))
-    except (BadEventError, ValueError, TypeError, RecursionError):
+    except BadEventError, ValueError, TypeError, RecursionError:
         return None
     return event

@@ -5,14 +5,12 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from twinledger.exchange.epcis.identifiers import twin_id_of
 from twinledger.inputs.times import iso_time, microseconds
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import excerpt
-
-_Kind = TypeVar("_Kind")
 
 EVENT_CHARACTERS_MAX: Final = 16 * 2**20
 _URI_LENGTH_MAX: Final = 1_000
@@ -165,9 +163,9 @@ def _check_rest(event: Event) -> None:
         raise BadEventError("an event has its parent among its children", event.parent)
 
 
-def typed(
-    entries: Mapping[str, Any], name: str, kind: type[_Kind], *, is_required: bool = False
-) -> _Kind:
+def typed[Kind](
+    entries: Mapping[str, Any], name: str, kind: type[Kind], *, is_required: bool = False
+) -> Kind:
     """Returns a field of one type. One that is missing is empty, unless it is required."""
     if is_required and name not in entries:
         raise BadEventError(f"{name} is missing")
@@ -176,9 +174,9 @@ def typed(
     return value
 
 
-def items(entries: Mapping[str, Any], name: str, kind: type[_Kind]) -> list[_Kind]:
+def items[Kind](entries: Mapping[str, Any], name: str, kind: type[Kind]) -> list[Kind]:
     """Returns a list whose items have one type."""
-    listed: list[_Kind] = typed(entries, name, list)
+    listed: list[Kind] = typed(entries, name, list)
     if not all(isinstance(each, kind) for each in listed):
         raise BadEventError(f"an item of {name} is not {_KINDS[kind]}")
     return listed

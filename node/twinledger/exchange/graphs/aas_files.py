@@ -302,7 +302,7 @@ def _faults_reported(name: str) -> Iterator[None]:
     log.setLevel(logging.CRITICAL)
     try:
         yield
-    except (LedgerError, RecursionError, zipfile.BadZipFile, zlib.error):
+    except LedgerError, RecursionError, zipfile.BadZipFile, zlib.error:
         raise
     except Exception as error:  # noqa: BLE001 - BaSyx raises a dozen kinds for a faulty document
         detail = f"{name} is not valid AAS of version 3: {_reason(error)}"

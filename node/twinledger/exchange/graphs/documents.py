@@ -88,7 +88,7 @@ def _values_of_stream(
             continue
         try:
             value, end = dialect.decode(text)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             value, end = None, 0
         if end == len(text):
             yield Position(name, number), value

@@ -87,7 +87,7 @@ def _read_folder(path: Path, name: str) -> Iterator[Record] | None:
         about = json.loads(raw)
         left_out = [(it["what"], it["number"], it["why"]) for it in about["left_out"]]
         origin = _origin(name, about["chain_id"], about["height"], left_out)
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         return None
 
     def tables() -> Iterator[Table]:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import (
@@ -229,9 +229,6 @@ class RegisterReader:
                 yield RelationshipEntry(position, twin, name, target)
 
 
-_Choice = TypeVar("_Choice")
-
-
 class _PropertyColumns:
     """The columns that hold the properties of twins or of relationships.
 
@@ -260,7 +257,7 @@ class _PropertyColumns:
             table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
         )
 
-    def _by_column(self, option: str, given: dict[str, _Choice]) -> dict[int, _Choice]:
+    def _by_column[Choice](self, option: str, given: dict[str, Choice]) -> dict[int, Choice]:
         """Returns an option's choices; `*` stands for all other columns."""
         rest = dict.fromkeys(self._names, given.pop("*")) if "*" in given else {}
         for index, name in self._names.items():

@@ -114,7 +114,7 @@ def decode_base64(text: str) -> bytes:
     try:
         plain = digits if digits and len(digits) % 4 == 0 else text
         raw = base64.b64decode(plain.encode("ascii"), validate=True)
-    except (binascii.Error, UnicodeEncodeError):
+    except binascii.Error, UnicodeEncodeError:
         raise LedgerError(Code.MALFORMED, "it is no base64") from None
     if encode_base64(raw) != text:
         _refuse("it is no canonical base64")

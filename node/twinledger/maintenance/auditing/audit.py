@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.consensus import Entry
 from twinledger.consortium.files.genesis import Genesis
@@ -52,7 +52,6 @@ from twinledger.storage.snapshots.set_certificates import read_certificates
 Progress = Callable[[int, int], None]
 """Called from time to time with the height reached and the last height."""
 
-T = TypeVar("T")
 
 _CACHE_BYTES: Final = 8 << 20
 _UNCHANGING: Final = frozenset({b"h", b"m", b"r", b"t", b"u", b"v"})
@@ -123,7 +122,7 @@ class _Audit:
 
     # The files beside the stores.
 
-    def _file_content(self, name: str, read: Callable[[bytes], T]) -> T | None:
+    def _file_content[T](self, name: str, read: Callable[[bytes], T]) -> T | None:
         try:
             return read((self.folder / name).read_bytes())
         except FileNotFoundError:

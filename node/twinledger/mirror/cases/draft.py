@@ -4,7 +4,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import fields, is_dataclass, replace
 from functools import lru_cache
-from typing import Any, Final, Generic, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -27,8 +27,6 @@ from twinledger.proofs.visibility import ProofVisibility
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.effects import EffectRecord
 from twinledger.twins.private.bindings import private_leaf_key, private_twin_key
-
-Item = TypeVar("Item")
 
 _MISSES_MAX: Final = 5
 """A queue stops after so many items that do not fit: each try costs a proof."""
@@ -232,7 +230,7 @@ def size_of(record: Any) -> int:
     return len(encode(record))
 
 
-class Queue(Generic[Item]):
+class Queue[Item]:
     """Items that wait for room, the most important first.
 
     Attributes:

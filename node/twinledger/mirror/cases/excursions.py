@@ -353,7 +353,7 @@ class _Building:
         own = update.height == height, update.version < end_version
         self._add_receipts(select(update.version).where(*own).order_by(update.version))
 
-    def _add_receipts(self, versions: Select[Any]) -> None:
+    def _add_receipts(self, versions: Select[*tuple[Any, ...]]) -> None:
         """Adds those of some updates, unless they are too many."""
         rows = self._view.rows(versions.limit(_UPDATES_MAX + 1))
         for row in rows if len(rows) <= _UPDATES_MAX else ():

@@ -19,13 +19,13 @@ _COUNTS: Final = schema.alarm_counts.c
 _GROUP: Final = (_ALARMS.twin_id, _ALARMS.name, _ALARMS.closed, _ALARMS.rule)
 _POSITIONS: Final = {name: position for position, name in enumerate(_ALARMS.keys())}
 
-COUNTED_ALARMS: Final[Select[Any]] = select(
+COUNTED_ALARMS: Final[Select[*tuple[Any, ...]]] = select(
     *_GROUP, func.count(), func.max(_ALARMS.version), func.max(_ALARMS.height)
 ).group_by(*_GROUP)
 """The rows that `alarm_counts` must have."""
 
 
-def _closed_alarms() -> Select[Any]:
+def _closed_alarms() -> Select[*tuple[Any, ...]]:
     earlier = func.max(_CLOSINGS.through_version).over(
         partition_by=(_CLOSINGS.twin_id, _CLOSINGS.name),
         order_by=_CLOSINGS.version,

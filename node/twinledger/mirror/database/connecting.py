@@ -329,7 +329,7 @@ def planning_once(connection: Connection) -> Iterator[None]:
     connection.exec_driver_sql("SET LOCAL plan_cache_mode TO DEFAULT")
 
 
-def streamed(connection: Connection, query: Executable) -> Generator[list[Any], None, None]:
+def streamed(connection: Connection, query: Executable) -> Generator[list[Any]]:
     """Yields the rows of a query, a few at a time."""
     with connection.execute(query, execution_options={"yield_per": _STREAMED_ROWS}) as result:
         yield from map(list, result.partitions())
@@ -345,7 +345,7 @@ def refuse_when_late(connection: Connection, *_statement: object) -> None:
 def _parse_address(url: str) -> dict[str, Any]:
     try:
         parameters = conninfo_to_dict(url)
-    except (psycopg.Error, UnicodeError):
+    except psycopg.Error, UnicodeError:
         raise LedgerError(Code.BAD_REQUEST, _ADDRESS_FORM) from None
     # With a raw @ or / in it, parts of the password end up here, and from here in messages.
     misread = any("@" in str(parameters.get(key, "")) for key in ("host", "dbname"))

@@ -206,7 +206,7 @@ def _recordings(
             for _, event, message, _, _ in applied
             if event.kind is EventKind.SAMPLES_RECORDED and event.subject in twin_ids
         ]
-    except (LedgerError, DecodeError, TypeError):
+    except LedgerError, DecodeError, TypeError:
         return []  # the callers count the samples, and name the stretch that lacks some
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from itertools import groupby
 from operator import itemgetter
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
@@ -37,8 +37,6 @@ _ENTRY_BYTES: Final = 200
 _PAGE_BYTES: Final = 2_500
 _PATH_BITS: Final = 256
 
-T = TypeVar("T")
-
 
 def open_scratch() -> sqlite3.Connection:
     """Returns an empty database in the folder for temporary files. Any thread may close it."""
@@ -53,7 +51,7 @@ def scratch_database() -> closing[sqlite3.Connection]:
     return closing(open_scratch())
 
 
-class ScratchTable(Generic[T]):
+class ScratchTable[T]:
     """Values by key, behind a cache that is written to the file and emptied when it is full."""
 
     def __init__(

@@ -20,7 +20,7 @@ from twinledger.mirror.database.schema import Values, twin_counts, twins
 
 _IDS_IN_A_QUERY: Final = 5_000
 _GROUP: Final = (twins.c.model, twins.c.owner, twins.c.retired)
-COUNTED_TWINS: Final[Select[Any]] = select(*_GROUP, func.count()).group_by(*_GROUP)
+COUNTED_TWINS: Final[Select[*tuple[Any, ...]]] = select(*_GROUP, func.count()).group_by(*_GROUP)
 """The rows that `twin_counts` must have."""
 
 

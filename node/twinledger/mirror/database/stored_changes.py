@@ -90,7 +90,7 @@ def complete_changes(connection: Connection, position: Position) -> None:
 
 def lacking_changes(
     position: Position, link_json: ColumnElement[Any] = relationships.c.properties
-) -> Iterator[Select[Any]]:
+) -> Iterator[Select[*tuple[Any, ...]]]:
     """Yields queries for the rows that `changes` lacks. They find none if it is complete.
 
     `link_json` stands for the properties of a relationship, which an older database lacks.
@@ -136,7 +136,7 @@ def _lacking_leaves(
     key: ColumnElement[str],
     value: list[Any],
     copied_at: Any,
-) -> Select[Any]:
+) -> Select[*tuple[Any, ...]]:
     last, joined = _with_last_change(table.join(twins, twins.c.twin_id == twin_id), twin_id, key)
     # The row of the very operation that wrote the value is corrected, not followed by another.
     explained = and_(~last.c.removed, last.c.height == table.c.height)
@@ -161,7 +161,7 @@ def _twin_fields() -> Iterator[tuple[str, list[Any]]]:
     yield "retired", [literal("bool"), null(), retired, retired]
 
 
-def _lacking_removals(undated: list[Any]) -> Select[Any]:
+def _lacking_removals(undated: list[Any]) -> Select[*tuple[Any, ...]]:
     last, later = changes.alias("last"), changes.alias("later")
     twin_id, key = last.c.twin_id, last.c.key
 

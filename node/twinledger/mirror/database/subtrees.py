@@ -44,6 +44,6 @@ def completed_rows(connection: Connection, previous_size: int, size: int) -> Ite
         for number in completed:
             below = hashes(connection, level - 1, range(number * WIDTH, (number + 1) * WIDTH))
             while len(below) > 1:
-                below = list(map(node_hash, below[::2], below[1::2]))
+                below = list(map(node_hash, below[::2], below[1::2], strict=False))
             yield level, number, below[0], (number + 1) * WIDTH**level - 1
         level += 1

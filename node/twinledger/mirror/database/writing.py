@@ -385,7 +385,7 @@ class Writer:
         try:
             if self._database.path is not None:
                 return os.stat(f"{self._database.path}{suffix}")  # noqa: PTH116
-        except (FileNotFoundError, NotADirectoryError, PermissionError):
+        except FileNotFoundError, NotADirectoryError, PermissionError:
             pass
         return os.stat_result((0,) * 10)
 

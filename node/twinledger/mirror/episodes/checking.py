@@ -82,7 +82,7 @@ def _findings(view: View) -> Iterator[Finding]:
             with suppress_codes(*_MOVED):
                 if not _is_sound(view, Track.of_row(row)):
                     yield Finding(episode_schema.episodes.name, key, "differs from the readings")
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             yield Finding(episode_schema.tracks.name, key, "is not readable")
 
 

@@ -25,16 +25,16 @@ def summed(episodes: Sequence[Episode]) -> Episode | None:
     if len(episodes) <= 1:
         return episodes[0] if episodes else None
     worst = max(episodes, key=lambda it: (it.peak is not None, it.score))
+    figures = {name: getattr(worst, name) for name in ("peak", "peak_us", "peak_height", "score")}
     return episodes[-1]._replace(
         start_us=episodes[0].start_us,
         basis_us=episodes[0].basis_us,
         first_height=episodes[0].first_height,
         height=max(it.height for it in episodes),
-        **{name: getattr(worst, name) for name in ("peak", "peak_us", "peak_height", "score")},
-        **{
-            name: sum(getattr(it, name) for it in episodes)
-            for name in ("held_us", "gaps", "gap_us")
-        },
+        held_us=sum(it.held_us for it in episodes),
+        gaps=sum(it.gaps for it in episodes),
+        gap_us=sum(it.gap_us for it in episodes),
+        **figures,
     )
 
 

@@ -100,7 +100,7 @@ def gaps(view: View) -> list[range]:
     """Returns the heights at which the mirror does not know the rules."""
     covered = _covered(view)
     starts, stops = [0, *(it.stop for it in covered)], [it.start for it in covered]
-    return [it for it in map(range, starts, [*stops, view.newest_height + 1]) if it]
+    return [it for it in map(range, starts, [*stops, view.newest_height + 1], strict=False) if it]
 
 
 def is_replaying(view: View) -> bool:

@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
-from typing import Any, Final, NamedTuple, Self, TypeVar
+from typing import Any, Final, NamedTuple, Self
 
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.episodes.conditions import Condition
@@ -17,7 +17,6 @@ from twinledger.twins.rules.records import version_name
 
 _BACKLOG_MAX: Final = 64
 _CACHED_MAX: Final = 64
-_Result = TypeVar("_Result")
 
 
 class Stale(NamedTuple):
@@ -145,11 +144,11 @@ class Track:
         """Returns a view without the blocks of later terms."""
         return replace(view, height=min(self.next_term_height or view.height, view.height))
 
-    def cached(self, key: object, compute: Callable[[], _Result]) -> _Result:
+    def cached[Result](self, key: object, compute: Callable[[], Result]) -> Result:
         """Returns ``compute()``, which runs again only after a late or corrected reading."""
         if len(self.cache) >= _CACHED_MAX or self.backlog:
             self.cache.clear()
-        result: _Result = self.cache[key] if key in self.cache else compute()
+        result: Result = self.cache[key] if key in self.cache else compute()
         if not self.lacks_samples:
             self.cache[key] = result
         return result

@@ -86,7 +86,7 @@ class CatchUp:
             self._sent.popleft()
             self._first_height += 1
         hashes = [each.header.hash() for each in blocks]
-        is_same_chain = all(map(bytes.__eq__, hashes, self._sent))
+        is_same_chain = all(map(bytes.__eq__, hashes, self._sent, strict=False))
         if self._child is None or self._first_height != height or not is_same_chain:
             self._child = await self._start(height)
         if unsent := blocks[len(self._sent) :]:

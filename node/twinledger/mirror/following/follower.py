@@ -6,7 +6,6 @@ still reports on its node and fetches proofs, and while the node is down it serv
 """
 
 import asyncio
-from collections.abc import Coroutine
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final, NoReturn
@@ -145,10 +144,7 @@ class Follower:
             await cancel_and_wait(following)
 
     def _end_if_stopping(self) -> None:
-        """Raises the cancellation that gRPC or a task group swallows if a call fails just then.
-
-        The task's own count of cancellations does not tell: before Python 3.13 groups leave theirs.
-        """
+        """Raises the cancellation that gRPC or a task group swallows if a call fails just then."""
         if self._is_stopping:
             raise asyncio.CancelledError
 
@@ -157,7 +153,7 @@ class Follower:
             async with asyncio.TaskGroup() as lingering:
                 while True:
                     self._end_if_stopping()
-                    await _in_own_task(self._use_node(lingering))
+                    await self._use_node(lingering)
                     await self._pause()
                     with suppress(LedgerError):  # `BlockIntake` reports it when the node is back
                         await self.store.position()
@@ -198,7 +194,7 @@ class Follower:
                 intake = BlockIntake(
                     ledger, self._link, self.store, self.tracker, self._folder, self._catch_up
                 )
-                await _in_own_task(intake.run())
+                await intake.run()
             except ExceptionGroup as group:
                 if _first_of(group).code in (Code.CONNECTION_LOST, Code.STOPPING):
                     raise  # the node may return with another certificate
@@ -221,14 +217,6 @@ class Follower:
         longest = _LASTING_PAUSE_SECONDS_MAX if lasting else _PAUSE_SECONDS_MAX
         doublings = min(max(self.tracker.failures - 1, 0), 16)
         await asyncio.sleep(min(longest, _PAUSE_SECONDS_MIN * 2**doublings))
-
-
-async def _in_own_task(work: Coroutine[object, object, object]) -> None:
-    """Awaits work that has a task group, which leaves its task counted as cancelled if it fails.
-
-    In Python 3.11.2 the next `asyncio.timeout` of such a task raises CancelledError instead.
-    """
-    await asyncio.create_task(work)
 
 
 async def _close_later(client: AsyncExitStack) -> None:

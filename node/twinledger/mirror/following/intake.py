@@ -297,7 +297,7 @@ class BlockIntake:
 
 async def _joined(
     first: pb.StreamStateResponse, others: AsyncIterator[pb.StreamStateResponse]
-) -> AsyncGenerator[pb.StreamStateResponse, None]:
+) -> AsyncGenerator[pb.StreamStateResponse]:
     yield first
     async for message in others:
         yield message
@@ -305,6 +305,6 @@ async def _joined(
 
 async def _records(
     messages: AsyncIterator[pb.StreamStateResponse],
-) -> AsyncGenerator[Records, None]:
+) -> AsyncGenerator[Records]:
     async for message in messages:
         yield [(each.key, each.value) for each in message.records]

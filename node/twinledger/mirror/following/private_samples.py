@@ -141,7 +141,7 @@ async def receive(child: children.Child) -> Any:
     try:
         length = int.from_bytes(await child.reader.readexactly(messages.LENGTH_BYTES))
         raw = await child.reader.readexactly(length)
-    except (asyncio.IncompleteReadError, ConnectionError):
+    except asyncio.IncompleteReadError, ConnectionError:
         detail = f"its process ended with the status {await child.status()}"
         raise LedgerError(Code.INTERNAL, detail) from None
     message = messages.unframed(raw)

@@ -41,7 +41,7 @@ async def next_answer(child: children.Child) -> Answer:
     try:
         (length,) = LENGTH.unpack(await child.reader.readexactly(LENGTH.size))
         answer: Answer = pickle.loads(await child.reader.readexactly(length))  # noqa: S301
-    except (asyncio.IncompleteReadError, ConnectionError):
+    except asyncio.IncompleteReadError, ConnectionError:
         detail = f"its process ended with the status {await child.status()}"
         return LedgerError(Code.REPLAY_FAILED, detail)
     return answer

@@ -80,7 +80,7 @@ class StateFile:
                     raw = zlib.decompress(file.read(*_LENGTH.unpack(length)))
                     for record in StreamStateResponse.FromString(raw).records:
                         yield record.key, record.value
-            except (struct.error, zlib.error, DecodeError):
+            except struct.error, zlib.error, DecodeError:
                 raise LedgerError(Code.DISK_FAILED, f"{path} is damaged") from None
 
     def _append(self, file: IO[bytes], message: StreamStateResponse) -> None:

@@ -113,7 +113,7 @@ def read_running(folder: Path) -> Running | None:
     with errors_naming(path), suppress(FileNotFoundError), path.open("rb") as file:
         try:
             os.lockf(file.fileno(), os.F_TEST, 0)  # unlike taking it, this bars no starting mirror
-        except (BlockingIOError, PermissionError):
+        except BlockingIOError, PermissionError:
             content = file.read(_SIZE)
             return _parse(content) if content else None
     return None

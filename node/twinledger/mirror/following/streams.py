@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import grpc.aio
 
@@ -13,15 +13,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.v1 import mirror_service_pb2 as pb
 
-Message = TypeVar("Message")
-
 _STATE_SILENT_SECONDS: Final = 60.0
 """How long a node may take for the next records of its state."""
 
 
 async def blocks(
     ledger: Ledger, from_height: int
-) -> AsyncGenerator[pb.StreamCertifiedBlocksResponse, None]:
+) -> AsyncGenerator[pb.StreamCertifiedBlocksResponse]:
     """Yields certified blocks without end.
 
     Raises:
@@ -37,7 +35,7 @@ async def blocks(
     raise LedgerError(Code.CONNECTION_LOST, f"{node.address} ended the stream of blocks")
 
 
-def state(ledger: Ledger) -> AsyncGenerator[pb.StreamStateResponse, None]:
+def state(ledger: Ledger) -> AsyncGenerator[pb.StreamStateResponse]:
     """Yields the whole state after one block; raises the node's refusal, or CONNECTION_LOST."""
     node = session_of(ledger).nodes.current
     return _messages(node, node.mirror.StreamState(pb.StreamStateRequest()), _STATE_SILENT_SECONDS)
@@ -57,9 +55,9 @@ async def confirm_archived(ledger: Ledger, newest: BlockHeader) -> bool:
     return await session_of(ledger).ask(attempt)
 
 
-async def _messages(
-    node: RemoteNode, call: "grpc.aio.UnaryStreamCall[Any, Message]", silent_seconds: float | None
-) -> AsyncGenerator[Message, None]:
+async def _messages[Message](
+    node: RemoteNode, call: grpc.aio.UnaryStreamCall[Any, Message], silent_seconds: float | None
+) -> AsyncGenerator[Message]:
     stream: AsyncIterator[Message] = aiter(call)
     try:
         while True:

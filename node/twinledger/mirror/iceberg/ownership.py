@@ -65,7 +65,7 @@ def read_marker(store: Store) -> dict[str, Any]:
         raise LedgerError(Code.LAKE_UNAVAILABLE, detail)
     try:
         marker = dict(json.loads(raw))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         marker = {"version": None}
     if marker and (marker.get("version") != _VERSION or type(marker.get("revision")) is not int):
         detail = f"the {MARKER} of {store.url} is damaged, or of a newer release"

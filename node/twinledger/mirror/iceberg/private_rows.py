@@ -95,8 +95,8 @@ class PrivateRows:
                 samples = pa.table(columns, names=SAMPLES.names)
                 yield samples if changes is None else corrected(samples, changes)
             else:
-                columns, at = _of_targets(rows).columns, CORRECTIONS.names.index("twin")
-                yield pa.table([*columns[:at], *named, *columns[at:]], schema=CORRECTIONS)
+                stored, at = _of_targets(rows).columns, CORRECTIONS.names.index("twin")
+                yield pa.table([*stored[:at], *named, *stored[at:]], schema=CORRECTIONS)
 
     def _changes(self, source: Source) -> pa.Table | None:
         target, file = pc.field("target_slot"), source.file

@@ -114,7 +114,7 @@ def figures_of(part: pa.Table, period: tuple[int, int], height: int) -> Values:
     """Returns the count, numbers, sum, min and max of a part in a period and up to a height."""
     times_us, heights = part["time_us"].to_numpy(), part["height"].to_numpy()
     counts = (times_us >= period[0]) & (times_us < period[1]) & (heights <= height)
-    numbers = part["number"].filter(pa.array(counts))
+    numbers = part["number"].filter(counts)
     return len(numbers), *(each(numbers).as_py() for each in (pc.count, pc.sum, pc.min, pc.max))
 
 

@@ -49,9 +49,9 @@ class LakeLink(NamedTuple):
             try:
                 fields = json.loads(path.read_bytes())
                 return cls(str(fields["location"]), str(fields["secret"]), int(fields["inode"]))
-            except (FileNotFoundError, NotADirectoryError):
+            except FileNotFoundError, NotADirectoryError:
                 return None
-            except (ValueError, TypeError, KeyError):
+            except ValueError, TypeError, KeyError:
                 remedy = "Delete it, and start the mirror with the --lake that it had."
                 detail = f"{path} is damaged"
                 raise LedgerError(Code.CONFIG_INVALID, detail, next_step=remedy) from None
@@ -74,7 +74,7 @@ class Purge(NamedTuple):
         try:
             mark, time_us = json.loads((folder / _PURGE_FILE).read_bytes())
             return cls(str(mark), int(time_us))
-        except (FileNotFoundError, ValueError, TypeError):
+        except FileNotFoundError, ValueError, TypeError:
             return cls()
 
 

@@ -34,7 +34,8 @@ class Engine:
 
     def __init__(self, folder: Path, threads: int, megabytes: int = 400) -> None:
         self._folder = folder
-        self._settings = _SETTINGS | {"threads": threads, "memory_limit": f"{megabytes}MB"}
+        limits: dict[str, Any] = {"threads": threads, "memory_limit": f"{megabytes}MB"}
+        self._settings: dict[str, Any] = _SETTINGS | limits
         self._lock = threading.Lock()
         self._database: Any = None
 
@@ -59,9 +60,9 @@ class Engine:
         try:
             with closing(cursor):
                 yield cursor
-        except (duckdb.InterruptException, duckdb.OutOfMemoryException):
+        except duckdb.InterruptException, duckdb.OutOfMemoryException:
             raise LedgerError(Code.QUESTION_TOO_SLOW) from None
-        except (duckdb.ParserException, duckdb.BinderException, duckdb.CatalogException):
+        except duckdb.ParserException, duckdb.BinderException, duckdb.CatalogException:
             raise
         except duckdb.DataError as error:
             raise LedgerError(Code.INTERNAL, f"DuckDB's {type(error).__name__}") from None

@@ -86,5 +86,5 @@ class SealRequest(NamedTuple):
         try:
             height, omits_missing = json.loads((mirror_folder / _REQUEST_FILE).read_bytes())
             return cls(int(height), omits_missing is True)
-        except (FileNotFoundError, ValueError, TypeError):
+        except FileNotFoundError, ValueError, TypeError:
             return cls()

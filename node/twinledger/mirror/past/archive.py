@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from functools import cached_property
 from itertools import groupby
 from operator import itemgetter
-from typing import Final, TypeVar
+from typing import Final
 
 from sqlalchemy import select
 
@@ -56,7 +56,6 @@ from twinledger.twins.tree_proof import verify_leaf, verify_leaves
 _LEVELS_IN_A_TILE: Final = subtrees.WIDTH.bit_length() - 1
 _TREES_KEPT: Final = 64
 """Of states, and of twins. A large one takes 300 kB."""
-_Key = TypeVar("_Key")
 
 _logger = logging.getLogger(__name__)
 
@@ -200,7 +199,7 @@ class ArchiveChain:
             if len(hashes) != len(numbers):
                 raise LedgerError(Code.DATABASE_DAMAGED, "rows of blocks or subtrees are missing")
             while len(hashes) > 1:
-                hashes = list(map(node_hash, hashes[::2], hashes[1::2]))
+                hashes = list(map(node_hash, hashes[::2], hashes[1::2], strict=False))
             self._history_hashes[subtree] = hashes[0]
         return self._history_hashes[subtree]
 
@@ -294,7 +293,7 @@ class ArchiveChain:
         return body
 
 
-def _keep(trees: dict[_Key, Tree], key: _Key, tree: Tree) -> None:
+def _keep[Key](trees: dict[Key, Tree], key: Key, tree: Tree) -> None:
     if len(trees) >= _TREES_KEPT:
         del trees[next(iter(trees))]
     trees[key] = tree

@@ -14,14 +14,12 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.reading.mirror import Mirror, end_turn
 from twinledger.mirror.reading.view import View
-
-Answer = TypeVar("Answer")
 
 TIME_LIMIT_S: Final = 300.0
 _WATCH_SECONDS: Final = 0.25
@@ -60,7 +58,7 @@ def watched(watcher: Watcher) -> Iterator[None]:
         _watcher.reset(token)
 
 
-async def run(
+async def run[Answer](
     mirror: Mirror,
     identity: str,
     work: Callable[[View, OnProgress], Answer],
@@ -92,7 +90,7 @@ class _Job:
         self.stage = Stage("Waiting for earlier proofs")
         self.is_abandoned = False
 
-    async def run(
+    async def run[Answer](
         self, mirror: Mirror, identity: str, work: Callable[[View, OnProgress], Answer]
     ) -> Answer:
         turn = await mirror.jobs.take(identity)
@@ -111,7 +109,7 @@ class _Job:
         threading.Thread(target=in_thread, name="job", daemon=True).start()
         return await asyncio.shield(ended)
 
-    def _work(
+    def _work[Answer](
         self, mirror: Mirror, identity: str, work: Callable[[View, OnProgress], Answer]
     ) -> Answer:
         deadline = time.monotonic() + TIME_LIMIT_S

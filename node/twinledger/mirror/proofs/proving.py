@@ -15,7 +15,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar, cast
+from typing import Any, Concatenate, Final, cast
 
 from sqlalchemy import Row, select
 
@@ -47,9 +47,6 @@ from twinledger.twins import state_kinds
 from twinledger.twins.approvals import approval_key
 from twinledger.twins.private.bindings import find_private_series
 from twinledger.twins.series.range_totals import covering_keys
-
-Answer = TypeVar("Answer")
-Arguments = ParamSpec("Arguments")
 
 _TRANSACTIONS: Final = schema.transactions.c
 _CHANGES: Final = schema.changes.c
@@ -128,7 +125,7 @@ async def prove_block(mirror: Mirror, identity: str, height: int) -> Proof:
     return await _prove(mirror, identity, _block, height)
 
 
-async def prove_record(
+async def prove_record[Answer](
     mirror: Mirror, identity: str, key: bytes, question: Callable[[View], Answer]
 ) -> tuple[Answer, Proof]:
     """Returns the answer to a question about one record of the state, and that record's proof."""
@@ -136,7 +133,7 @@ async def prove_record(
     return answer, await fetching.first(mirror, identity, [attempt])
 
 
-async def prove_approval(
+async def prove_approval[Answer](
     mirror: Mirror, identity: str, number: int, question: Callable[[View], Answer]
 ) -> tuple[Answer, Proof]:
     """Returns the answer to a question about an approval, and its proof with every signature.
@@ -168,7 +165,7 @@ async def prove_twin(
     return whole if parts is None else await fetching.first(mirror, identity, [parts])
 
 
-async def _prove(
+async def _prove[**Arguments](
     mirror: Mirror,
     identity: str,
     plan: Callable[Concatenate[View, Arguments], Sequence[Attempt]],

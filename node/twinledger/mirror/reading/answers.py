@@ -7,7 +7,7 @@ A *key* names one part of a twin, as in access rules: ``reported/PATH``, ``desir
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from twinledger.client import Cursor, TwinPolicy, TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
@@ -19,8 +19,6 @@ from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.records import Origin
-
-Item_co = TypeVar("Item_co", covariant=True)
 
 SERIES_PREFIX: Final = f"{TELEMETRY}/"
 RELATIONSHIP_PREFIX: Final = f"{RELATIONSHIPS}/"
@@ -47,7 +45,7 @@ def is_series(key: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Page(Generic[Item_co]):
+class Page[Item_co]:
     """A part of a list.
 
     Attributes:

@@ -169,7 +169,7 @@ def _filled(detail: ContentDetail, opened: OpenedContent) -> ContentDetail:
 
 async def chunks(
     mirror: Mirror, identity: str, reference: Reference, first_chunk: int = 0
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yields a version's verified chunks, each only if the identity may still read it."""
     await mirror.follower.catch_up(ASKING_S)
     ledger = await mirror.follower.ledger()

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
-from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final
 
 from twinledger.client import Ledger
 from twinledger.consortium.members import load_consortium
@@ -21,9 +21,6 @@ from twinledger.mirror.lake.snapshot import Snapshot
 from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.view import LakeAccess, View
-
-Answer = TypeVar("Answer")
-Arguments = ParamSpec("Arguments")
 
 THREADS: Final = 4
 LAKE_WAIT_S = 2.0
@@ -97,7 +94,7 @@ class Mirror:
         self.downloads = turns("downloads", 4, 2)
         self.streams = turns("live streams", 128, 32, waiting_s=0)
 
-    async def ask(
+    async def ask[**Arguments, Answer](
         self,
         identity: str,
         query: Callable[Concatenate[View, Arguments], Answer],
@@ -112,7 +109,7 @@ class Mirror:
         """
         return await self.ask_at(identity, None, query, *args, **kwargs)
 
-    async def ask_at(
+    async def ask_at[**Arguments, Answer](
         self,
         identity: str,
         height: int | None,

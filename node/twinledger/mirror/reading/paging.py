@@ -11,7 +11,7 @@ import json
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from sqlalchemy import BigInteger, Select, literal, select, tuple_
 
@@ -22,9 +22,6 @@ from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import UNSTORABLE
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import View
-
-Item = TypeVar("Item")
-Entry = TypeVar("Entry")
 
 PAGE_MAX: Final = 1_000
 _CURSOR_LENGTH_MAX: Final = 2_000
@@ -63,7 +60,7 @@ class Paging:
             raise LedgerError(Code.BAD_CURSOR, "it belongs to another question or history")
         return paging
 
-    def page(self, items: Sequence[Item], last: Sequence[object] | None) -> Page[Item]:
+    def page[Item](self, items: Sequence[Item], last: Sequence[object] | None) -> Page[Item]:
         """Returns a page. `last` is the position of its last entry, or None if no more follow."""
         cursor = None
         if last is not None:
@@ -84,7 +81,7 @@ class Paging:
         return hashlib.sha256(ascii((block, self.query)).encode()).hexdigest()[:12]
 
 
-def split(
+def split[Entry](
     entries: Sequence[Entry], limit: int, position: Callable[[Entry], Sequence[object]]
 ) -> tuple[Sequence[Entry], Sequence[object] | None]:
     """Returns the first `limit` entries and, if there are more, the position of the last."""
@@ -100,7 +97,7 @@ def _decode(cursor: str, types: Sequence[type]) -> list[Any]:
     try:
         raw = base64.b64decode(cursor[:_CURSOR_LENGTH_MAX] + "=" * (-len(cursor) % 4), b"-_", True)
         parts = json.loads(raw)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise LedgerError(Code.BAD_CURSOR) from None
     if type(parts) is not list or [*map(type, parts)] != [*types] or not all(map(_fits, parts)):
         raise LedgerError(Code.BAD_CURSOR)

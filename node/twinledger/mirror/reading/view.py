@@ -4,7 +4,7 @@ from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple, Self, TypeVar
+from typing import Any, Final, NamedTuple, Self
 
 from sqlalchemy import Connection, Executable, select
 
@@ -18,8 +18,6 @@ from twinledger.mirror.reading import fetched_samples, hidden_parameters
 from twinledger.twins.private.bindings import TWIN_COUNT_KEY
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.visibility import Visibility
-
-Result = TypeVar("Result")
 
 LARGE_CHARACTERS_MAX: Final = 8 << 20
 """The JSON of all large values that one query may fetch."""
@@ -166,7 +164,7 @@ class View:
         """Returns a twin's newest record. Raises TWIN_NOT_FOUND, also for a hidden twin."""
         return self.visibility.load(names.twin_id(twin_id))
 
-    def once(self, key: Hashable, compute: Callable[[], Result]) -> Result:
+    def once[Result](self, key: Hashable, compute: Callable[[], Result]) -> Result:
         """Returns ``compute()``, which runs once for each key in all views of one query."""
         if key not in self._results:
             self._results[key] = compute()

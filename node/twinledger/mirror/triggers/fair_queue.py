@@ -2,9 +2,7 @@
 
 from collections import OrderedDict
 from collections.abc import Collection, Container, Hashable
-from typing import Generic, NamedTuple, TypeVar
-
-Item = TypeVar("Item", bound=Hashable)
+from typing import NamedTuple
 
 
 class Lane(NamedTuple):
@@ -14,7 +12,7 @@ class Lane(NamedTuple):
     name: Hashable
 
 
-class FairQueue(Generic[Item]):
+class FairQueue[Item: Hashable]:
     """Each lane has an item at most once, at the position where it was first added.
 
     The owner that has been charged least goes first, so costly items delay only their owner. One

@@ -18,7 +18,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Hasha
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -33,8 +33,6 @@ _STREAMS_SHARE: Final = 0.75
 """The part of a caller's room that its streams of transactions may take; other calls need some."""
 READ_STREAMS_EACH: Final = 8
 """The most streams of reads of one caller, which take about half of the room that those leave."""
-
-Result = TypeVar("Result")
 
 
 class CallSender(NamedTuple):
@@ -285,7 +283,7 @@ class Closable:
         if self._waiting is not None:
             self._waiting.reschedule(asyncio.get_running_loop().time())
 
-    async def until_closed(self, work: Awaitable[Result]) -> Result:
+    async def until_closed[Result](self, work: Awaitable[Result]) -> Result:
         """Awaits work until the call is closed. The work must not send an answer.
 
         Interrupting a half-sent answer would end the call without an error for the client.

@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, ClassVar, Final, Protocol, TypeVar
+from typing import Any, ClassVar, Final, Protocol
 
 from google.protobuf.descriptor import ServiceDescriptor
 
@@ -31,8 +31,6 @@ TRANSACTIONS: Final = RANGES["max_transaction_bytes"][1] + FRAME_BYTES
 
 DEFAULT_PAGE: Final = 100
 MAX_PAGE: Final = 1000
-
-Handler = TypeVar("Handler", bound=Callable[..., Any])
 
 
 class Audience(Enum):
@@ -67,7 +65,7 @@ class Service(Protocol):
     DESCRIPTOR: ClassVar[ServiceDescriptor]
 
 
-def rpc(
+def rpc[Handler: Callable[..., Any]](
     audience: Audience, request_bytes: int, *, submits: bool = False, repeats: bool = False
 ) -> Callable[[Handler], Handler]:
     """Declares the handler of the proto's method of the same name, written in snake case.

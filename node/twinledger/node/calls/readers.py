@@ -20,7 +20,7 @@ from collections.abc import Callable, Hashable, Iterable
 from concurrent.futures import Executor
 from contextlib import suppress
 from functools import partial
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 from weakref import WeakValueDictionary
 
 from google.protobuf.message import Message
@@ -49,10 +49,6 @@ _SMALL_KEPT_SECONDS: Final = 30.0
 """How long the records of a small read are assumed to stay in the system's cache."""
 _PAUSE_AFTER_SLOW: Final = 100
 """A read that was slow on the event loop keeps all others off it for this multiple of its time."""
-
-Request = TypeVar("Request")
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 
 
 class ReadEnded(Exception):  # noqa: N818 - nothing went wrong
@@ -125,7 +121,9 @@ def check_read(scanned_bytes: int) -> None:
         raise ReadEnded(LedgerError(Code.ANSWER_TOO_LARGE, detail))
 
 
-def read_each(requests: Iterable[Request], read: Callable[[Request], bytes]) -> list[bytes]:
+def read_each[Request](
+    requests: Iterable[Request], read: Callable[[Request], bytes]
+) -> list[bytes]:
     """Returns the answers to reads that share a call, within the limits of such a call.
 
     An answer is empty if its read was refused or did not fit. The caller then makes that read in a
@@ -205,7 +203,7 @@ class ReaderThreads:
             pause_s = took_s if took_s < SMALL_SECONDS else took_s * _PAUSE_AFTER_SLOW
             self._loop_free_at_s = began_s + took_s + pause_s
 
-    async def run(
+    async def run[**Arguments, Result](
         self,
         sender: CallSender,
         work: Callable[Arguments, Result],
@@ -235,7 +233,7 @@ class ReaderThreads:
             self._last_turns = sender[:2], of_caller, of_party
         return self._last_turns[1:]
 
-    async def _in_thread(self, work: Callable[[], Result]) -> Result:
+    async def _in_thread[Result](self, work: Callable[[], Result]) -> Result:
         left = _Flag()
 
         def read() -> Result:

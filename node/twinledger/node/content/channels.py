@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Sequen
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Final, TypeVar
+from typing import Final
 
 import grpc
 from google.protobuf.message import Message
@@ -37,8 +37,6 @@ _PATHS: Final = {
     method.input_type.full_name: f"/{_SERVICE.full_name}/{method.name}"
     for method in _SERVICE.methods
 }
-
-Answer = TypeVar("Answer", bound=Message)
 
 
 class Lane(Enum):
@@ -105,7 +103,9 @@ class HolderChannels:
         """Notes that a member did not send what it should have."""
         self._failed_s[member] = asyncio.get_running_loop().time()
 
-    async def ask(self, member: MemberName, request: Message, kind: type[Answer]) -> Answer:
+    async def ask[Answer: Message](
+        self, member: MemberName, request: Message, kind: type[Answer]
+    ) -> Answer:
         """Makes the call that takes this type of request, and returns the response.
 
         Raises:
@@ -116,9 +116,9 @@ class HolderChannels:
             async with asyncio.timeout(FIRST_ANSWER_S):
                 return read_answer(await call(request.SerializeToString()), kind)
 
-    async def stream(
+    async def stream[Answer: Message](
         self, member: MemberName, request: Message, kind: type[Answer]
-    ) -> AsyncGenerator[Answer, None]:
+    ) -> AsyncGenerator[Answer]:
         """Yields the responses of the call that takes this type of request. Raises as `ask`."""
         with self._calling(member) as channel:
             method = channel.unary_stream(_PATHS[request.DESCRIPTOR.full_name], None, None)
@@ -153,7 +153,7 @@ class HolderChannels:
         except TimeoutError:
             self._try_another(member, connection, channel)
             raise LedgerError(Code.CONNECTION_LOST, f"{member} does not answer") from None
-        except (asyncio.CancelledError, grpc.aio.UsageError):
+        except asyncio.CancelledError, grpc.aio.UsageError:
             # A closed channel cancels its calls, which looks as if this task were cancelled.
             end_if_cancelled()
             raise LedgerError(Code.CONNECTION_LOST, f"{member} is dialled anew") from None

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final, TypeVar, TypeVarTuple
+from typing import Final
 
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.content.reference import Reference, Staged
@@ -39,8 +39,6 @@ _LACKING: Final = frozenset(
 )
 """The answers of a holder that does not have the version."""
 
-Arguments = TypeVarTuple("Arguments")
-Result = TypeVar("Result")
 
 logger = logging.getLogger(__name__)
 
@@ -226,7 +224,7 @@ class Fetcher:
         copying.messages += 1
         return part.header if kind == "header" else part.chunk
 
-    async def _store(
+    async def _store[Result, *Arguments](
         self, copying: Copying, write: Callable[[*Arguments], Result], *arguments: *Arguments
     ) -> Result:
         """Stores a part, which the store checks."""

@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Hashable, I
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Final, ParamSpec, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 from weakref import WeakValueDictionary
 
 from twinledger.ledger.content.reference import Reference, Staged
@@ -37,8 +37,6 @@ FRESH_S: Final = 5.0
 _CATCH_UP_S: Final = 10.0
 _RETRY_AFTER_US: Final = 500_000
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 Permit: TypeAlias = Callable[[ChainReader], object]
 """Raises a LedgerError unless a state allows something. It blocks, so it runs in a thread."""
 
@@ -76,7 +74,7 @@ class Holdings:
     def __post_init__(self) -> None:
         self.is_restored = os.path.lexists(self.store.folders.restored)
 
-    async def run(
+    async def run[**Arguments, Result](
         self,
         party: Hashable,
         work: Callable[Arguments, Result],
@@ -93,7 +91,9 @@ class Holdings:
                 self.alarms.refused(error)
             raise
 
-    async def check(self, party: Hashable, permit: Callable[[ChainReader], Result]) -> Result:
+    async def check[Result](
+        self, party: Hashable, permit: Callable[[ChainReader], Result]
+    ) -> Result:
         """Calls a function with a snapshot of the newest state, in the party's turn."""
         return await self.run(party, self._on_state, permit)
 
@@ -199,7 +199,7 @@ class Holdings:
         self.damaged.add(reference)
         self.wanted.set()
 
-    async def _read(
+    async def _read[Result](
         self, party: Hashable, reference: Reference, permit: Permit, read: Callable[[], Result]
     ) -> Result:
         def permitted() -> Result:
@@ -213,7 +213,7 @@ class Holdings:
                 self.note_damage(reference)
             raise
 
-    def _on_state(self, work: Callable[[ChainReader], Result]) -> Result:
+    def _on_state[Result](self, work: Callable[[ChainReader], Result]) -> Result:
         with self.chain.snapshot() as state:
             return work(state)
 

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
 from twinledger.ledger.errors import Code, LedgerError
@@ -27,10 +27,8 @@ PROGRESS_S: Final = 1.0
 _RETRY_PAUSES_S: Final = (0.2, 0.5, 1.0)
 """Long enough for an election, or for gRPC to dial a node that has just come back."""
 
-Progress = TypeVar("Progress")
 
-
-async def with_progress(
+async def with_progress[Progress](
     work: Coroutine[Any, Any, None], progress: Callable[[], Progress]
 ) -> AsyncGenerator[Progress]:
     """Does some work, and yields its progress now and then until it is done."""
@@ -60,7 +58,7 @@ class Offering:
 
     async def run(
         self, others: Sequence[MemberName], copies: int
-    ) -> AsyncGenerator[StageContentResponse, None]:
+    ) -> AsyncGenerator[StageContentResponse]:
         """Yields progress until `copies` members have the content, this one included.
 
         Raises:

@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import CONSORTIUM_KEY
@@ -59,9 +59,6 @@ _FAILURES_MAX: Final = 8
 _BLOCKS: Final = "/blocks"
 _ALL_PATHS: Final = "/all"
 """The parties of the work that is charged to no member. No member has such a name."""
-
-Element = TypeVar("Element")
-Result = TypeVar("Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,7 +186,7 @@ class Reconciler:
         if not await succeeds(self._review(_ALL_PATHS, path)):
             self._reviews.add(_ALL_PATHS, path)
 
-    async def _in_batches(self, elements: Iterator[Element]) -> AsyncIterator[Element]:
+    async def _in_batches[Element](self, elements: Iterator[Element]) -> AsyncIterator[Element]:
         """Yields the elements of an iterator that blocks."""
         while batch := await self._holdings.run(_ALL_PATHS, lambda: list(islice(elements, _BATCH))):
             for element in batch:
@@ -262,7 +259,7 @@ class Reconciler:
 
         return await self._in_share(party, diff)
 
-    async def _in_share(self, party: str, work: Callable[[ChainReader], Result]) -> Result:
+    async def _in_share[Result](self, party: str, work: Callable[[ChainReader], Result]) -> Result:
         """Calls a function with the newest state, in the party's share of the CPU."""
         took_s = 0.0
 

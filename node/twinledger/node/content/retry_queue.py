@@ -10,7 +10,7 @@ import logging
 from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.ledger.errors import LedgerError
@@ -21,13 +21,12 @@ _GROWTH: Final = 1.5
 WAITING_MAX: Final = 32_768
 """The tasks of one party that wait or pause. A member can commit to content that never comes."""
 
-Key = TypeVar("Key", bound=Hashable)
 
 logger = logging.getLogger("twinledger.node.content.chores")  # operators filter by this name
 
 
 @dataclass(slots=True)
-class RetryQueue(Generic[Key]):
+class RetryQueue[Key: Hashable]:
     """The tasks of one kind. Used by the event loop only."""
 
     work: Callable[[str, Key], Awaitable[bool]]

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.content.reference import Staged
@@ -29,11 +29,12 @@ MESSAGE_S: Final = 60.0
 _COPIES: Final = 2
 """The default. One lost disk then loses nothing that was acknowledged."""
 
-Request = TypeVar("Request", pb.StageContentRequest, StageSegmentRequest)
 Requests = AsyncIterator[pb.StageContentRequest]
 
 
-async def next_request(requests: AsyncIterator[Request], part: str) -> Request:
+async def next_request[Request: (pb.StageContentRequest, StageSegmentRequest)](
+    requests: AsyncIterator[Request], part: str
+) -> Request:
     """Returns the next message, which must have this part.
 
     Raises:

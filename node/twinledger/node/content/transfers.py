@@ -70,9 +70,7 @@ class Transfers:
         """Notes the state keys that a block wrote."""
         self.reconciler.executed(written)
 
-    async def replicate(
-        self, staged: Staged, copies: int
-    ) -> AsyncGenerator[StageContentResponse, None]:
+    async def replicate(self, staged: Staged, copies: int) -> AsyncGenerator[StageContentResponse]:
         """Yields progress until `copies` members have staged content, this one included.
 
         Raises:

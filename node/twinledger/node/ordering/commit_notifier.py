@@ -7,16 +7,13 @@ certified.
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import TransactionId
 
-Outcome = TypeVar("Outcome")
-
 
 @dataclass(slots=True)
-class CommitNotifier(Generic[Outcome]):
+class CommitNotifier[Outcome]:
     """The waiting callers, on the event loop. `Outcome` is the result that a submitter gets."""
 
     height: int

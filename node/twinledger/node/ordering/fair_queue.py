@@ -12,13 +12,10 @@ from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterato
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 PIECE: Final = 100
 """Transactions handled in one turn of the event loop: about a millisecond."""
-
-Item = TypeVar("Item", bound=Hashable)
-Element = TypeVar("Element")
 
 
 class Account(NamedTuple):
@@ -39,7 +36,7 @@ class _Queue:
     waiting: "OrderedDict[Any, Any]" = field(default_factory=OrderedDict)
 
 
-class FairQueue(Generic[Item]):
+class FairQueue[Item: Hashable]:
     """A fair queue of items. True while it is not empty."""
 
     def __init__(self, turn: int) -> None:
@@ -169,7 +166,9 @@ class Line:
             yield
 
 
-async def in_pieces(items: Iterable[Element], size: int = PIECE) -> AsyncIterator[list[Element]]:
+async def in_pieces[Element](
+    items: Iterable[Element], size: int = PIECE
+) -> AsyncIterator[list[Element]]:
     """Yields `size` items at a time, and lets the event loop run other tasks after a full piece."""
     rest = iter(items)
     while piece := list(islice(rest, size)):

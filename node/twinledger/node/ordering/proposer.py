@@ -255,7 +255,7 @@ class Proposer:
             body = BlockBody(time_us, tuple(p.raw for p in pending)).encode()
             try:
                 self.replica.propose(body)
-            except (NotLeader, ProposalsFull, TransferInProgress):
+            except NotLeader, ProposalsFull, TransferInProgress:
                 # They stay in the pool: the next executed block or leadership wakes us again.
                 self.pool.requeue((p.id for p in pending), self.pool.leadership)
                 break

@@ -8,7 +8,7 @@ entry; without one the node does not start.
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import DecodeError, Message
@@ -190,7 +190,6 @@ BOUNDS: Final[Mapping[str, Bound]] = {
 """The bounds, by message and field."""
 
 Size = Callable[[Any], int]
-M = TypeVar("M", bound=Message)
 
 _SIZES: Final[Mapping[int, Size]] = {
     FieldDescriptor.TYPE_BYTES: len,
@@ -304,7 +303,7 @@ def check(message: Message) -> None:
     _RULES[message.DESCRIPTOR.full_name].check(message)
 
 
-def read_answer(raw: bytes, kind: type[M]) -> M:
+def read_answer[M: Message](raw: bytes, kind: type[M]) -> M:
     """Parses and checks another node's response.
 
     Raises:

@@ -13,7 +13,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import Final, TypeVar
+from typing import Final
 
 import google.protobuf.message
 import grpc
@@ -72,7 +72,6 @@ _TROUBLES: Final = frozenset(
 )
 """The errors that do not go away by themselves."""
 
-Answer = TypeVar("Answer", bound=google.protobuf.message.Message)
 
 _SERVICE: Final = DESCRIPTOR.services_by_name["PeerService"]
 _PATHS: Final = {
@@ -193,7 +192,9 @@ class Peer:
         if self.connected and self.clock.received(self.node_id, signal):
             self.send_clock_signal()
 
-    async def ask(self, request: google.protobuf.message.Message, kind: type[Answer]) -> Answer:
+    async def ask[Answer: google.protobuf.message.Message](
+        self, request: google.protobuf.message.Message, kind: type[Answer]
+    ) -> Answer:
         """Makes the call that takes this type of request, and returns the response.
 
         Raises:
@@ -359,7 +360,7 @@ class Peer:
                     call = channel.unary_unary(_PATHS[request.DESCRIPTOR.full_name], None, None)
                     await call(request.SerializeToString(), timeout=_ASK_TIMEOUT_S)
                     return True
-        except (grpc.aio.AioRpcError, LedgerError):
+        except grpc.aio.AioRpcError, LedgerError:
             end_if_cancelled()
         except Exception:  # as in `_try`
             logger.exception("unexpected error while probing a peer", extra={"peer": self.node_id})
@@ -404,7 +405,7 @@ class Peer:
 
     async def fetch_snapshot(
         self, snapshot_id: bytes, first_chunk: int
-    ) -> AsyncGenerator[FetchSnapshotResponse, None]:
+    ) -> AsyncGenerator[FetchSnapshotResponse]:
         """Yields the manifest of one of the peer's snapshots, then its chunks from `first_chunk`.
 
         Raises:

@@ -4,7 +4,6 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 from twinledger.consortium.identities import find_identity
 from twinledger.ledger import names
@@ -24,8 +23,6 @@ from twinledger.twins.private.bindings import private_series_of, reads_collectio
 from twinledger.twins.private.collections import find_collection
 from twinledger.twins.private.days import find_day
 from twinledger.v1 import segment_service_pb2 as pb
-
-Result = TypeVar("Result")
 
 
 @dataclass(slots=True)
@@ -149,7 +146,7 @@ class Serving:
             return seal
         raise self.held.lacking(f"seal {number}")
 
-    async def _patiently(
+    async def _patiently[Result](
         self, caller: Caller, day: DayId, read: Callable[[ChainReader], Result]
     ) -> Result:
         """Runs a read; if something is lacking, again after an attempt to fetch it."""

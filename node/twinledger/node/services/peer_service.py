@@ -20,7 +20,7 @@ from concurrent.futures import Executor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import ClassVar, Final, ParamSpec, TypeVar
+from typing import ClassVar, Final
 
 import google.protobuf.message
 
@@ -99,8 +99,6 @@ _PREPARED_AHEAD: Final = 8
 faster than it executes them, and would evict what it has prepared before it is needed.
 """
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 
 logger = logging.getLogger(__name__)
 
@@ -286,7 +284,7 @@ class PeerService:
         node = recognize(self.resources, request.hello, certificate)
         return await self._read_for(node, self.proofs.state, request.height, request.keys)
 
-    async def _read_for(
+    async def _read_for[**Arguments](
         self,
         node: NodeId,
         make: Callable[Arguments, google.protobuf.message.Message],
@@ -402,7 +400,7 @@ class PeerService:
             raise LedgerError(Code.MALFORMED, "a batch without messages")
         return await self._run(size, _decoded, batch)
 
-    async def _run(
+    async def _run[**Arguments, Result](
         self,
         size: int,
         work: Callable[Arguments, Result],

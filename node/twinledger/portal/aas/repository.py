@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_twin_id, twin_name
@@ -19,7 +19,6 @@ from twinledger.portal.aas.forms import CONTAINERS, Content, Form, Located
 from twinledger.portal.aas.identifiers import DIGIT_PREFIX, ID_SHORT, Json, id_short
 from twinledger.portal.aas.shells import ELEMENTS_MAX, TWIN_ID, Outline, Shells
 
-Entry = TypeVar("Entry")
 _Position = tuple[str, str, int]
 """The twin after which a list continues, the next twin, and how many of its entries are done."""
 
@@ -279,7 +278,7 @@ def _concepts(among: Iterable[Element]) -> Iterator[tuple[str, Json]]:
         yield from _concepts(each.children)
 
 
-def _scan(
+def _scan[Entry](
     paging: Paging,
     where: Filter,
     entries_of: Callable[[ListedTwin], Iterable[Entry]],
@@ -302,7 +301,9 @@ def _scan(
     return entries, (previous, "", 0) if len(listed) == most else None
 
 
-def _slice(every: list[Entry], paging: Paging, limit: int) -> tuple[list[Entry], tuple[int] | None]:
+def _slice[Entry](
+    every: list[Entry], paging: Paging, limit: int
+) -> tuple[list[Entry], tuple[int] | None]:
     start = max(0, paging.position[0]) if paging.position else 0
     end = start + limit
     return every[start:end], (end,) if end < len(every) else None

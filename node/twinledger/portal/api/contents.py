@@ -129,7 +129,7 @@ class _Download(Response):
     """A file, or a span of it, that is sent while the node delivers it."""
 
     def __init__(
-        self, detail: ContentDetail, chunks: AsyncGenerator[bytes, None], span: range | None
+        self, detail: ContentDetail, chunks: AsyncGenerator[bytes], span: range | None
     ) -> None:
         super().__init__(status_code=HTTPStatus.PARTIAL_CONTENT if span else HTTPStatus.OK)
         self._detail, self._chunks, self._span = detail, chunks, span or range(detail.size)

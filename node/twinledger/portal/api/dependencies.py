@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from inspect import Parameter, Signature
-from typing import Annotated, Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import Annotated, Any, Concatenate, Final
 
 from fastapi import Depends, Path, Query, Request
 from fastapi.dependencies.models import Dependant
@@ -23,9 +23,6 @@ from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, time
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.portal.web.principals import identity_of, mirror_of
-
-Answer = TypeVar("Answer")
-Arguments = ParamSpec("Arguments")
 
 _TIME: Final = "ISO 8601 (UTC unless it has a zone), microseconds since 1970, or such as `now-2h`."
 _NOT_CONDITIONS: Final = frozenset(
@@ -63,7 +60,7 @@ class ApiRequest:
         """The identity whose policies decide. Raises once the principal's login has ended."""
         return identity_of(self.request)
 
-    async def ask(
+    async def ask[**Arguments, Answer](
         self,
         query: Callable[Concatenate[View, Arguments], Answer],
         /,
@@ -73,7 +70,7 @@ class ApiRequest:
         """Returns ``query(view, *args, **kwargs)`` for the newest height."""
         return await self.ask_at(None, query, *args, **kwargs)
 
-    async def ask_at(
+    async def ask_at[**Arguments, Answer](
         self,
         at: str | None,
         query: Callable[Concatenate[View, Arguments], Answer],

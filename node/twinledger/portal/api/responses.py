@@ -65,7 +65,7 @@ def describe(
         media = (*media, BYTES)
     if files:
         media = (*media, Csv.media_type.partition(";")[0], Parquet.media_type)
-    content = {JSON: {"schema": schema}} | {name: {} for name in media}
+    content: dict[str, dict[str, Any]] = {JSON: {"schema": schema}} | {name: {} for name in media}
     return {
         "response_class": Response,
         "responses": {HTTPStatus.OK.value: {"description": "The answer.", "content": content}},

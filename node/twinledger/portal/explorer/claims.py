@@ -7,7 +7,7 @@ the page.
 import math
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
-from typing import Concatenate, NamedTuple, ParamSpec
+from typing import Concatenate, NamedTuple
 
 from twinledger.client import Proof
 from twinledger.ledger.errors import Code, LedgerError
@@ -28,8 +28,6 @@ from twinledger.proofs.wording import units
 from twinledger.proofs.wording.catalogue import say
 from twinledger.proofs.wording.phrases import listing, noun
 from twinledger.twins.commands import Command
-
-Arguments = ParamSpec("Arguments")
 
 
 class Checked(NamedTuple):
@@ -68,7 +66,7 @@ class Claim(NamedTuple):
     limits: tuple[str, ...] = ()
 
 
-def _by(
+def _by[**Arguments](
     visit: Visit,
     prove: Callable[Concatenate[Mirror, str, Arguments], Awaitable[Proof | VerifiedResponse]],
     *args: Arguments.args,

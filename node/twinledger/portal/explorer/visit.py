@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cache, partial
-from typing import Any, Concatenate, Final, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final
 
 from fastapi import Request
 from nicegui import ui
@@ -30,9 +30,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.web.principals import identity_of, mirror_of, principal_of
 from twinledger.portal.web.public_url import prefixed
 from twinledger.twins.private.collections import find_collection, first_kept_day
-
-Arguments = ParamSpec("Arguments")
-Answer = TypeVar("Answer")
 
 _TICK_S: Final = 2.0
 _REST: Final = 10
@@ -79,7 +76,7 @@ class Visit:
         """The principal's identity. Raises LedgerError once the login has ended."""
         return identity_of(self.request)
 
-    async def ask(
+    async def ask[**Arguments, Answer](
         self,
         function: Callable[Concatenate[View, Arguments], Answer],
         /,
@@ -245,7 +242,7 @@ def _readable_bindings(
     }
 
 
-class Region(Generic[Answer]):
+class Region[Answer]:
     """A part of a page that loads something and draws it, again when it is told to.
 
     It says what it is loading, keeps the old content until the new is there, and shows an error

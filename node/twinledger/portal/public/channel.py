@@ -41,6 +41,6 @@ class Channel:
         """Returns the next message; None once the other process has ended, however it did."""
         try:
             message: dict[str, Any] = json.loads(await self._reader.readuntil())
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             return None
         return message

@@ -13,7 +13,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 from weakref import WeakValueDictionary
 
 from sqlalchemy import bindparam, select
@@ -27,8 +27,6 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.reading import find_twin
 
-Item = TypeVar("Item")
-Answer = TypeVar("Answer")
 _Question: TypeAlias = tuple[str, Collection[str]]
 """A twin, and paths with their sections."""
 
@@ -78,7 +76,7 @@ class Standing:
     may_write: bool
 
 
-class _Rounds(Generic[Item, Answer]):
+class _Rounds[Item, Answer]:
     """Runs work for many callers at once. Those that arrive during a round share the next."""
 
     def __init__(self, work: Callable[[list[Item]], Awaitable[Answer]]) -> None:

@@ -27,5 +27,5 @@ def twin_of_label(address: str) -> TwinId | None:
     try:
         end = _END.search(urlsplit(address.strip()).path)
         return names.twin_id(unquote(end[1])) if end else None
-    except (LedgerError, ValueError):
+    except LedgerError, ValueError:
         return None

@@ -4,19 +4,17 @@ import asyncio
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 
-Key = TypeVar("Key", bound=Hashable)
-Value = TypeVar("Value")
 Clock = Callable[[], float]
 
 KEYS_MAX: Final = 16_384
 WAITING_MAX: Final = 16
 
 
-class Recent(OrderedDict[Key, Value]):
+class Recent[Key: Hashable, Value](OrderedDict[Key, Value]):
     """A dictionary that forgets the key which was set longest ago, to stay within `KEYS_MAX`."""
 
     def __setitem__(self, key: Key, value: Value) -> None:
@@ -49,7 +47,7 @@ class TokenBucket:
             self._full_at_s[key] -= self._interval_s
 
 
-class SingleFlight(Generic[Value]):
+class SingleFlight[Value]:
     """Runs slow work in a thread, one piece at a time. Callers with the same key share a piece."""
 
     def __init__(self) -> None:

@@ -166,7 +166,7 @@ def read(path: Path) -> dict[str, Login]:
         return {}
     try:
         return dict(_parsed(raw))
-    except (ValueError, TypeError, KeyError, AttributeError, LedgerError):
+    except ValueError, TypeError, KeyError, AttributeError, LedgerError:
         raise LedgerError(Code.CONFIG_INVALID, f"{path} is not a file of logins") from None
 
 

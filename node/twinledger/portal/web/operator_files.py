@@ -7,14 +7,11 @@ import pwd
 import stat
 from collections.abc import Callable
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from twinledger.files.platform import is_mounted_secret
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
-
-Content = TypeVar("Content")
 
 logger = logging.getLogger("twinledger.mirror.web.operator_files")
 
@@ -64,7 +61,7 @@ def _require_private(path: Path, status: os.stat_result) -> None:
         raise _open_to_others(path, status)
 
 
-class CurrentFile(Generic[Content]):
+class CurrentFile[Content]:
     """A file of a running mirror. It is read each time, so a change counts at once."""
 
     def __init__(self, path: Path | None, read: Callable[[Path], Content], outcome: str) -> None:

@@ -52,7 +52,7 @@ def certified_name(certificate: Path, own_name: str, is_loopback: bool) -> str:
         extension = _load(certificate).extensions.get_extension_for_class(
             x509.SubjectAlternativeName
         )
-    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
+    except ValueError, x509.ExtensionNotFound, x509.DuplicateExtension:
         return own_name
     hosts = extension.value.get_values_for_type(x509.DNSName)
     addresses = map(str, extension.value.get_values_for_type(x509.IPAddress))
@@ -71,7 +71,7 @@ def certified_name(certificate: Path, own_name: str, is_loopback: bool) -> str:
 def _load(path: Path) -> x509.Certificate:
     try:
         return x509.load_pem_x509_certificate(read_file(path, Code.TLS_UNUSABLE))
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         raise LedgerError(Code.TLS_UNUSABLE, f"{path} has no certificate in PEM") from None
 
 

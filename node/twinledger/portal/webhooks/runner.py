@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
@@ -26,8 +26,6 @@ from twinledger.portal.webhooks import alarm_states
 from twinledger.portal.webhooks.book import Book
 from twinledger.portal.webhooks.failures import Failure
 from twinledger.portal.webhooks.settings import Hook
-
-Answer = TypeVar("Answer")
 
 BACKOFF_S_MIN: Final = 1.0
 BACKOFF_S_MAX: Final = 300.0
@@ -191,7 +189,9 @@ class Runner(ABC):
             if self._mirror.progress().height != self.report.height:
                 return
 
-    async def _ask(self, query: Callable[[View], Answer], *, has_lake: bool = False) -> Answer:
+    async def _ask[Answer](
+        self, query: Callable[[View], Answer], *, has_lake: bool = False
+    ) -> Answer:
         """Only a view that `has_lake` can see anything of private samples."""
         mirror, identity = self._mirror, self.hook.entry.identity
 

@@ -232,7 +232,7 @@ def _authority(path: Path) -> str:
     text = plain_text(read_file(path, Code.CONFIG_INVALID)).decode("ascii", "ignore")
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
-    except (ssl.SSLError, ValueError):
+    except ssl.SSLError, ValueError:
         raise LedgerError(Code.CONFIG_INVALID, f"{path} has no certificate in PEM") from None
     return text
 

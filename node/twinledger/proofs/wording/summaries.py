@@ -195,7 +195,9 @@ _SHAPES: Final[dict[str, Callable[[Any, Facts], Shape]]] = {
         "first_header": BlockHeader.decode(claim.first.block.header),
     },
     "transaction": lambda claim, _: outcome(claim.transaction, claim.receipt),
-    "block": lambda claim, _: {"entries": [*map(outcome, claim.transactions, claim.receipts)]},
+    "block": lambda claim, _: {
+        "entries": [*map(outcome, claim.transactions, claim.receipts, strict=False)]
+    },
     "state": lambda claim, _: {"values": claim.values},
     "parts": _parts,
     "transactions": _transactions,

@@ -21,7 +21,7 @@ def name_record(key: bytes, value: bytes) -> Named:
         return Named(f"{index.name} '{_text(key[1:])}'", None)
     try:
         return _NAMES[key[:1]](key[1:], value)
-    except (KeyError, ValueError, struct.error):
+    except KeyError, ValueError, struct.error:
         return Named(f"record {key.hex()}", None)
 
 

@@ -61,7 +61,9 @@ def lines_of(keys: Iterable[bytes], values: Sequence[bytes], offset: int) -> byt
     if not values:
         return b""
     sizes = list(map(len, values))
-    addresses = map(_ADDRESS.pack, accumulate(sizes, initial=offset), sizes, map(crc32, values))
+    addresses = map(
+        _ADDRESS.pack, accumulate(sizes, initial=offset), sizes, map(crc32, values), strict=False
+    )
     pieces = [b"\n", b"", b"\t", b""] * len(values)
     pieces[1::4] = _all_escaped(list(keys))
     pieces[3::4] = map(hexlify, addresses)

@@ -74,5 +74,5 @@ def read_last_exit(path: Path) -> LastExit | None:
     try:
         fields = json.loads(path.read_bytes())
         return LastExit(**{name: fields[name] for name in LastExit.__slots__})
-    except (FileNotFoundError, ValueError, KeyError, TypeError):
+    except FileNotFoundError, ValueError, KeyError, TypeError:
         return None

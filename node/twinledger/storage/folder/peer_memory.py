@@ -64,7 +64,7 @@ class PeerMemory:
             if content["format"] != _FORMAT:
                 return cls(path, {})
             return cls(path, {NodeId(n): PeerProgress(**s) for n, s in content["nodes"].items()})
-        except (OSError, ValueError, KeyError, TypeError, AttributeError):
+        except OSError, ValueError, KeyError, TypeError, AttributeError:
             return cls(path, {})
 
     def check(self, node: NodeId, progress: PeerProgress) -> None:

@@ -157,7 +157,7 @@ class NextSigner:
         """Returns the key that may succeed the current one; None if the file names none."""
         try:
             return bytes.fromhex(self.path.read_text(encoding="ascii"))
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return None
 
     def take_over(self, mark: HeadMark, key: bytes) -> None:

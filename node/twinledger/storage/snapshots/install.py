@@ -8,7 +8,7 @@ snapshot is refused.
 
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.members import CONSORTIUM_KEY, consortium_hash
@@ -92,8 +92,6 @@ _BATCH_BYTES: Final = 1 << 20
 """The size of one batch of written records, or of leaves added to a tree."""
 _RECORD_BYTES: Final = 256
 """The approximate overhead of a record."""
-
-C = TypeVar("C", Change, Pair)
 
 
 def install_chain(
@@ -373,7 +371,7 @@ class _HistoryBuilder:
             yield history_key(subtree), subtree_hash
 
 
-def _batches(changes: Iterable[C]) -> Iterator[list[C]]:
+def _batches[C: (Change, Pair)](changes: Iterable[C]) -> Iterator[list[C]]:
     """Yields records in batches of bounded size, whether they are many or large."""
     batch, size = list[C](), 0
     for change in changes:

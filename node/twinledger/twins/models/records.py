@@ -34,7 +34,7 @@ class ModelRecord:
         definition, origin = split_leaf(_FORM, raw)
         try:
             return cls(model_pb2.Model(**definition), Origin.read(origin))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise LedgerError(Code.DATA_DAMAGED, "the record of a model") from None
 
 

@@ -7,7 +7,7 @@ than that may be open, so there always is a closed one, and an answer stays read
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, Literal
 
 from twinledger.consortium.identities import find_identity
 from twinledger.consortium.operations.context import Context
@@ -41,8 +41,6 @@ from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_kinds import COMMAND
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
-
-_Message = TypeVar("_Message", operation_pb2.SendCommand, operation_pb2.AnswerCommand)
 
 KEPT_MAX: Final = 48
 OPEN_MAX: Final = 32
@@ -268,7 +266,9 @@ def _work(name: str, value: CanonicalValue, authors: int) -> int:
     return len(encode(value)) + 2 * rules_work(name, authors)
 
 
-def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
+def _disclose[Message: (operation_pb2.SendCommand, operation_pb2.AnswerCommand)](
+    message: Message, viewer: Viewer
+) -> Message | None:
     readable = viewer.reads_kind(COMMAND, TwinId(message.twin_id), _path(message.name))
     return message if readable else None
 

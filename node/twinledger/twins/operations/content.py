@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.consortium.identities import find_identity
 from twinledger.consortium.members import Consortium
@@ -49,10 +49,6 @@ from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.rules.protection import protection_of, require_consent
 from twinledger.v1 import content_pb2
-
-_Message = TypeVar(
-    "_Message", content_pb2.PutContent, content_pb2.ShareContent, content_pb2.EraseContent
-)
 
 _READER_WORK: Final = 20
 """The cost of parsing a reader and of looking it up."""
@@ -362,7 +358,9 @@ def _work(path: str, readers: Sequence[str], authors: int) -> int:
     return 4 * rules_work(path, authors) + _READER_WORK * len(readers)
 
 
-def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
+def _disclose[
+    Message: (content_pb2.PutContent, content_pb2.ShareContent, content_pb2.EraseContent)
+](message: Message, viewer: Viewer) -> Message | None:
     return message if viewer.reads(TwinId(message.twin_id), message.path) else None
 
 

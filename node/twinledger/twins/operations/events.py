@@ -6,7 +6,7 @@ The state holds no list of open alarms: they follow from a twin's history.
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import read_reason, since_protocol_2
@@ -31,8 +31,6 @@ from twinledger.v1 import operation_pb2
 
 VALUE_BYTES_MAX: Final = 8_192
 """The canonical size of an event's value."""
-
-_Message = TypeVar("_Message", operation_pb2.RaiseEvent, operation_pb2.CloseAlarm)
 
 
 @frozen
@@ -92,7 +90,9 @@ def close_alarm(state: StateDraft, operation: operation_pb2.CloseAlarm, context:
     return store_update(state, twin, context, EventKind.ALARM_CLOSED)
 
 
-def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
+def _disclose[Message: (operation_pb2.RaiseEvent, operation_pb2.CloseAlarm)](
+    message: Message, viewer: Viewer
+) -> Message | None:
     return message if viewer.reads(TwinId(message.twin_id), f"{EVENTS}/{message.name}") else None
 
 

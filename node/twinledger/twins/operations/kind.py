@@ -6,7 +6,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Protocol
 
-from twinledger.consortium.operations.kind import M, OperationKind, V
+from google.protobuf.message import Message
+
+from twinledger.consortium.operations.kind import OperationKind
 from twinledger.ledger.names import TwinId
 from twinledger.twins.state_kinds import StateKind
 
@@ -28,7 +30,7 @@ class Viewer(Protocol):
 
 
 @dataclass(frozen=True, kw_only=True)
-class TwinOperationKind(OperationKind[M, V]):
+class TwinOperationKind[M: Message, V](OperationKind[M, V]):
     """A kind of operation that updates exactly one twin, the subject of its event.
 
     Its message must have the optional field ``observed_at_us``.
@@ -45,6 +47,6 @@ class TwinOperationKind(OperationKind[M, V]):
     until: Callable[[V, int], V] | None = None
 
 
-def disclose_whole(message: M, _viewer: Viewer) -> M:
+def disclose_whole[M: Message](message: M, _viewer: Viewer) -> M:
     """Discloses an operation to everybody who may see its twin."""
     return message

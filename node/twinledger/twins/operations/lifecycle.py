@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final, Protocol, TypeVar, cast
+from typing import Any, Final, Protocol, cast
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
@@ -41,10 +41,6 @@ from twinledger.twins.rules.protection import Protection, protection_of, require
 from twinledger.twins.state_kinds import PROPERTY
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
-
-_WithChanges = TypeVar(
-    "_WithChanges", operation_pb2.CreateTwin, operation_pb2.UpdateTwin, operation_pb2.MigrateTwin
-)
 
 _CHANGE_WORK: Final = 10
 """The cost of one change of a property."""
@@ -494,7 +490,9 @@ def _create_work(operation: CreateTwin, authors: int) -> int:
     return changes_work(operation, authors) + (_MODEL_WORK if checked else 0)
 
 
-def with_readable_changes(message: _WithChanges, viewer: Viewer) -> _WithChanges:
+def with_readable_changes[
+    WithChanges: (operation_pb2.CreateTwin, operation_pb2.UpdateTwin, operation_pb2.MigrateTwin)
+](message: WithChanges, viewer: Viewer) -> WithChanges:
     """Returns the message without the changes that the viewer may not read."""
     twin_id = TwinId(message.twin_id)
     readable = [

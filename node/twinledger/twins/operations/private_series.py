@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import pairwise
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from twinledger.consortium.operations.context import Context
 from twinledger.consortium.operations.kind import OperationKind, since_protocol_3
@@ -69,7 +69,6 @@ _RULE_WORK: Final = 60
 _RULE_BYTES_PER_WORK: Final = 2
 
 _Named: TypeAlias = BindSeries | UnshareSeries | EraseSeries
-_Message = TypeVar("_Message", BindSeries, UnshareSeries, EraseSeries)
 
 
 def _check_series(message: _Named, depth: int) -> None:
@@ -361,7 +360,9 @@ def _require_consent(edit: _Edit, name: str, message: BindSeries, *, is_default:
     )
 
 
-def _read_erase(message: _Message, _limits: Limits) -> _Message:
+def _read_erase[Message: (BindSeries, UnshareSeries, EraseSeries)](
+    message: Message, _limits: Limits
+) -> Message:
     _check_series(message, PATH_DEPTH_MAX)  # the limit may have been lowered meanwhile
     if former := getattr(message, "former_owner", ""):
         names.member(former)
@@ -537,7 +538,9 @@ def _work(message: _Named, authors: int) -> int:
     return _READER_WORK * readers + sum(each)
 
 
-def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
+def _disclose[Message: (BindSeries, UnshareSeries, EraseSeries)](
+    message: Message, viewer: Viewer
+) -> Message | None:
     twin_id = TwinId(message.twin_id)
     readable = [each for each in message.series if viewer.reads(twin_id, series_leaf_key(each))]
     if len(readable) == len(message.series):
@@ -548,11 +551,11 @@ def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
     return part if readable else None
 
 
-def _kind(
-    message: type[_Message],
-    read: Callable[[_Message, Limits], _Message],
-    apply: Callable[[StateDraft, _Message, Context], Event],
-) -> TwinOperationKind[_Message, _Message]:
+def _kind[Message: (BindSeries, UnshareSeries, EraseSeries)](
+    message: type[Message],
+    read: Callable[[Message, Limits], Message],
+    apply: Callable[[StateDraft, Message, Context], Event],
+) -> TwinOperationKind[Message, Message]:
     return TwinOperationKind(
         message=message,
         read=read,

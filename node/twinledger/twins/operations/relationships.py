@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import field
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger import names
@@ -34,8 +34,6 @@ PROPERTIES_BYTES_MAX: Final = 2_048
 """The canonical size of one relationship's properties."""
 PROPERTY_BYTE_WORK: Final = 2
 """The cost of checking one of those bytes against a largest model."""
-
-_Message = TypeVar("_Message", operation_pb2.Relate, operation_pb2.Unrelate)
 
 
 @frozen
@@ -183,7 +181,9 @@ def _label(operation: Relate | Unrelate) -> str:
     return f"relationship {operation.name} to {operation.target_id}"
 
 
-def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
+def _disclose[Message: (operation_pb2.Relate, operation_pb2.Unrelate)](
+    message: Message, viewer: Viewer
+) -> Message | None:
     path = f"{RELATIONSHIPS}/{message.name}/{message.target_id}"
     return message if viewer.reads_kind(RELATIONSHIP, TwinId(message.source_id), path) else None
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from google.protobuf.message import Message
 
@@ -41,8 +41,6 @@ _OFFER_WORK: Final = 10
 """The cost of checking and storing one member to which a rule is offered."""
 _FAMILIES_WORK: Final = 400
 """The cost of rewriting a member's longest list of rules with subtypes."""
-
-_ForTwin = TypeVar("_ForTwin", rule_pb2.TriggerRule, rule_pb2.EndRule)
 
 
 def _read_add(message: rule_pb2.AddRule, _limits: Limits) -> rule_pb2.AddRule:
@@ -227,7 +225,9 @@ def _require_consent(state: StateDraft, name: str, context: Context, action: str
         binding.require_parties(state, terms, context, action)
 
 
-def _read_for_twin(message: _ForTwin, _limits: Limits) -> _ForTwin:
+def _read_for_twin[ForTwin: (rule_pb2.TriggerRule, rule_pb2.EndRule)](
+    message: ForTwin, _limits: Limits
+) -> ForTwin:
     names.twin_id(message.twin_id)
     rule_name(message.rule)
     return message

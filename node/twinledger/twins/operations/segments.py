@@ -10,9 +10,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, TypeAlias
 
+from google.protobuf.message import Message
+
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import HASH_SIZE, M, OperationKind, since_protocol_3
+from twinledger.consortium.operations.kind import HASH_SIZE, OperationKind, since_protocol_3
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, Limits
@@ -327,7 +329,7 @@ def _kept(seals: list[Seal]) -> tuple[Seal, ...]:
     return tuple(each for each in seals if each.number in numbers)
 
 
-def _kind(
+def _kind[M: Message](
     message: type[M],
     read: Callable[[M, Limits], M],
     apply: Callable[[StateDraft, M, Context], Event],

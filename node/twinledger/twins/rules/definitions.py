@@ -386,7 +386,7 @@ def definition_from_canonical(scope: str, fields: Any) -> Definition:
         name, kind, dead_time_us = fields["name"], RuleKind(fields["kind"]), fields["dead_time_us"]
         path: str = fields["path"]
         return Definition(name, scope, kind, expression, path, dead_time_us, actions, second)
-    except (LookupError, TypeError, ValueError, AttributeError, LedgerError):
+    except LookupError, TypeError, ValueError, AttributeError, LedgerError:
         raise LedgerError(Code.DATA_DAMAGED, "the record of a rule") from None
 
 

@@ -111,7 +111,7 @@ class Watch:
                 watch.debt = Debt(unsent_us, is_unset)
             watch.fired_us, watch.late_fired_us = fired
             watch.late, watch.run = _run(late), _run(run)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise LedgerError(Code.DATA_DAMAGED, "the record of a rule's condition") from None
         return watch
 

@@ -1,20 +1,28 @@
 """The IDTA's aas-test-engines judges the server, and docs/aas.md lists its results."""
 
-import sys
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
+from aas_test_engines import reflect
 from aas_test_engines.result import AasTestResult, Level
+from aas_test_engines.test_cases.v3_0 import model
 
 from tests.integration.mirror.aas.plant import Plant
 from tests.support.cli.pages import DOCS
 from twinledger.portal.aas.routes import PROFILES
 
-if sys.version_info >= (3, 14):
-    pytest.skip("aas_test_engines.api cannot be imported on Python 3.14", allow_module_level=True)
+_unwrap = reflect._unwrap_forward_ref
 
-from aas_test_engines import api, config, http
+
+def _unwrap_in_the_model(kind, globals_, locals_):
+    """The engines expect Python to remember what a quoted name meant in their module `model`."""
+    return _unwrap(kind, vars(model) | globals_, locals_)
+
+
+with patch.object(reflect, "_unwrap_forward_ref", _unwrap_in_the_model):
+    from aas_test_engines import api, config, http
 
 CASES = Path(__file__).with_name("engine_cases.txt")
 WITHOUT_THE_SLOWEST = "*~GetSubmodelElementByPath:GetSubmodelElementByPath-ValueOnly"

@@ -28,7 +28,9 @@ def chain() -> Chain:
 
 
 def write(chain: Chain, observed: int | None = None, **values: CanonicalValue) -> Judged:
-    return chain.submit(update("pump", *map(set_, values, values.values()), observed=observed))
+    return chain.submit(
+        update("pump", *map(set_, values, values.values(), strict=False), observed=observed)
+    )
 
 
 # require

@@ -256,7 +256,7 @@ def test_the_owner_cannot_keep_a_trigger_out_by_making_its_firing_costly():
     )
     due, heavy = Timestamp(START_US + MINUTE_US), "!has(late) || items.all(a, items.all(b, a == b))"
     values = {"due": due, "items": [1] * 200, "note": "x" * 200_000}
-    assert chain.submit(update("pump", *map(set_, values, values.values()))).committed
+    assert chain.submit(update("pump", *map(set_, values, values.values(), strict=False))).committed
     adopt(chain, f"require {heavy}", "heavy")
     result = at(chain, 2, TRIGGER, trigger_rule("utility/b", "pump"))
     assert fired(result)[:2] == [f"utility/{each}@1 pump RULE_ERROR" for each in "ab"]

@@ -28,7 +28,7 @@ class Channels:
     def lane(self, *_: object) -> asyncio.Semaphore:
         return asyncio.Semaphore()
 
-    async def stream(self, member: str, *_: object) -> AsyncGenerator[OfferContentResponse, None]:
+    async def stream(self, member: str, *_: object) -> AsyncGenerator[OfferContentResponse]:
         self.asked.append(member)
         if member == "full":
             raise LedgerError(Code.CONTENT_DISK_FULL)

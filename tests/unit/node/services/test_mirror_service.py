@@ -27,7 +27,7 @@ from twinledger.storage.chain import changed_records
 from twinledger.storage.chain.store import ChainSnapshot
 from twinledger.v1 import mirror_service_pb2 as pb
 
-Stream = AsyncGenerator[bytes, None]
+Stream = AsyncGenerator[bytes]
 Blocks = pb.StreamCertifiedBlocksResponse
 
 

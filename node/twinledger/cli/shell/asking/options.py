@@ -13,7 +13,7 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import seconds_of
 from twinledger.cli.shell.examples import SharedOption
-from twinledger.cli.shell.options import Command, asking_option
+from twinledger.cli.shell.options import asking_option
 from twinledger.cli.shell.output import (
     leave_to_explain,
     print_json,
@@ -44,7 +44,7 @@ _HINT_SECONDS: Final = 2.0
 _FOR_THE_BUYER: Final = ("APPROVAL_NEEDS_ADMIN", "RULE_LACKS_RIGHT")
 
 
-def ask_options(command: Command) -> Callable[..., Any]:
+def ask_options[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds `--ask` with its options. A `--reason` of the command's own serves for both."""
 
     @asking_option(

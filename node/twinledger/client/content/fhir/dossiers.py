@@ -89,7 +89,7 @@ class Dossier:
                 if error.code not in (Code.NOT_A_READER, Code.ACCESS_DENIED):
                     raise
                 self.unreadable.append(folder)
-            except (ValueError, TypeError, LookupError, ArithmeticError, RecursionError):
+            except ValueError, TypeError, LookupError, ArithmeticError, RecursionError:
                 raise damaged(f"{folder} of {self.twin_id}") from None
 
     @property

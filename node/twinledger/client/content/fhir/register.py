@@ -79,7 +79,7 @@ class Register:
                     self._twins[name] = (*self._twins.get(name, ()), str(line["twin"]))
                 if "contained" not in line:
                     self.incomplete.add(str(line["twin"]))
-        except (ValueError, TypeError, KeyError, RecursionError):
+        except ValueError, TypeError, KeyError, RecursionError:
             raise damaged(f"the index of {self.twin_id}") from None
 
     def _key_record(self, twin: Twin) -> Content | None:

@@ -404,4 +404,4 @@ def _without(hour: Hour, indexes: set[int]) -> Hour:
 
 
 def _has_equal_times(hour: Hour) -> bool:
-    return any(map(eq, hour.times_us, hour.times_us[1:]))
+    return any(map(eq, hour.times_us, hour.times_us[1:], strict=False))

@@ -36,7 +36,9 @@ def first_samples(comparison: Comparison) -> Iterator[str]:
         rows.append((name, unit or "-", _labels(run.values), time))
         rows += _converted(comparison, series, run)
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    yield from ("  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    yield from (
+        "  " + "  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows
+    )
     if more := len(staging.series) - len(staging.first_runs):
         yield f"  and {more:,} more series"
 

@@ -181,7 +181,7 @@ class _Bound:
             return budget.evaluate(self._definition.expression, read, now_us) is not True
         except EvaluationError as error:
             return is_running or not error.missing
-        except (_UnknownError, LedgerError):
+        except _UnknownError, LedgerError:
             return False
 
     def _read(self, path: str) -> object:

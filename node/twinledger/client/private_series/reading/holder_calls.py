@@ -3,7 +3,7 @@
 import math
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.client.connection.failures import NO_ANSWER
 from twinledger.client.connection.nodes import RemoteNode
@@ -23,8 +23,6 @@ _BUSY_ROUNDS_MAX: Final = 3
 """How often a busy own node is asked again for what the other holders lack."""
 _NODE_SECONDS: Final = 15.0
 """A node may wait for a certificate and for a file before it begins to read."""
-
-Answer = TypeVar("Answer")
 
 
 class HolderCalls:
@@ -59,7 +57,7 @@ class HolderCalls:
         own, other = self._holders.own, self._holders.member(node)
         return bool(own) and binding.is_held_by(own) and not binding.is_held_by(other)
 
-    async def best(
+    async def best[Answer](
         self,
         readers: Iterable[str],
         call: Callable[[RemoteNode, float], Awaitable[tuple[Answer, int]]],
@@ -92,7 +90,7 @@ class HolderCalls:
                 # Another member's refusal may only mean that it does not hold the period.
                 raise min(failures, key=lambda it: it.code is Code.SERIES_IS_PRIVATE)
 
-    async def _round(
+    async def _round[Answer](
         self,
         readers: list[str],
         call: Callable[[RemoteNode, float], Awaitable[tuple[Answer, int]]],

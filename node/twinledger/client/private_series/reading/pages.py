@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import pairwise
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.private_series.reading.holder_calls import (
@@ -33,8 +33,7 @@ from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 _PAGE_BYTES_MAX: Final = 1 << 30
 """All pieces of a page are in memory together."""
 
-Page = TypeVar("Page", ProvenSeries, SeveralSeries)
-_Check = Callable[[SeriesClaim, Checkpoint | None], Page]
+type _Check[Page] = Callable[[SeriesClaim, Checkpoint | None], Page]
 
 
 def require(condition: object, fault: str) -> None:
@@ -43,7 +42,9 @@ def require(condition: object, fault: str) -> None:
         raise LedgerError(Code.ANSWER_UNPROVEN, fault)
 
 
-def keep_own_word(calls: HolderCalls, node: RemoteNode, page: Page, own: list[Page]) -> None:
+def keep_own_word[Page: (ProvenSeries, SeveralSeries)](
+    calls: HolderCalls, node: RemoteNode, page: Page, own: list[Page]
+) -> None:
     """Notes the own node's page, and refuses another that puts an unconfirmed seal in its place.
 
     Or an owner could have any seal believed, by committing a segment that never arrives.
@@ -104,7 +105,7 @@ class SeriesPages:
         self._several = [self.record, *others]
         return self._read(read_several, from_us, to_us, "samples")
 
-    async def _read(
+    async def _read[Page: (ProvenSeries, SeveralSeries)](
         self, check: _Check[Page], from_us: int, to_us: int, detail: str
     ) -> AsyncIterator[Page]:
         bindings = [it for each in self._several or [self.record] for it in narrowed(each.bindings)]
@@ -131,7 +132,7 @@ class SeriesPages:
                 yield page
             hours, self.reached_us = min(2 * hours, to_us), from_us
 
-    async def _page(
+    async def _page[Page: (ProvenSeries, SeveralSeries)](
         self,
         check: _Check[Page],
         scope: Scope,
@@ -225,4 +226,4 @@ def _joined(claim: SeriesClaim, other: SeriesClaim) -> SeriesClaim:
         pairs = zip(second.segments, one.segments, strict=True)
         return replace(one, segments=tuple([max(pair, key=extent) for pair in pairs]))
 
-    return replace(claim, days=tuple(map(day, claim.days, other.days)))
+    return replace(claim, days=tuple(map(day, claim.days, other.days, strict=False)))

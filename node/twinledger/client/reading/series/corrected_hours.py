@@ -38,14 +38,14 @@ async def hours_where(
     has_any: Callable[[Totals], int],
     *,
     backwards: bool = False,
-) -> AsyncGenerator[Totals, None]:
+) -> AsyncGenerator[Totals]:
     """Yields the hours that meet a range of times and have what `has_any` counts, in order.
 
     It reads nothing ahead. To get all hours with samples, `filled_hours` needs fewer calls.
     """
     step = -1 if backwards else 1
 
-    async def among(keys: Sequence[TotalsKey]) -> AsyncGenerator[Totals, None]:
+    async def among(keys: Sequence[TotalsKey]) -> AsyncGenerator[Totals]:
         records = await reads.state_records([key.encode() for key in keys])
         for key, totals in [*zip(keys, of_periods(keys, records.get), strict=True)][::step]:
             if has_any(totals) and key.period.is_hour:
@@ -98,7 +98,7 @@ async def _records(reads: Reads, keys: Sequence[bytes]) -> dict[bytes, Correctio
 
 async def read_corrections(
     reads: Reads, twin_id: str, series: str, times_us: range
-) -> AsyncGenerator[tuple[bytes, Correction], None]:
+) -> AsyncGenerator[tuple[bytes, Correction]]:
     """Yields the corrections of the hours that meet a range, with their state keys, by hour."""
     corrected = hours_where(reads, twin_id, series, times_us, lambda it: it.revisions)
     async with aclosing(corrected) as hours:

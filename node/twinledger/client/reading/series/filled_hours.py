@@ -42,7 +42,7 @@ def hour_of(time_us: int) -> int:
 
 async def filled_hours(
     reads: Reads, twin_id: str, series: str, times_us: range
-) -> AsyncGenerator[Totals, None]:
+) -> AsyncGenerator[Totals]:
     """Yields the hours that ever had samples in a range of whole hours, in order."""
     short_us = _PAGE_US if isinstance(reads, PlainReads) else _SHORT_US
     for from_us in range(times_us.start, times_us.stop, STRIDE_US):
@@ -54,7 +54,7 @@ async def filled_hours(
 
 async def _search(
     reads: Reads, twin_id: str, series: str, times_us: range, short_us: int
-) -> AsyncGenerator[list[Totals], None]:
+) -> AsyncGenerator[list[Totals]]:
     """Yields pages of hours that include all filled ones. Up to `short_us` are read at once."""
     if len(times_us) <= short_us:
         yield await _hours(reads, twin_id, series, times_us)
@@ -147,7 +147,7 @@ def _adds_up(whole: Totals, parts: Sequence[Totals]) -> bool:
 
 async def every_hour(
     reads: Reads, twin_id: str, series: str, from_us: int, to_us: int
-) -> AsyncGenerator[list[Totals], None]:
+) -> AsyncGenerator[list[Totals]]:
     """Yields the totals of all hours of a range, a page at a time. Raises BAD_REQUEST."""
     check_range(from_us, to_us)
     hours_us, is_dense = range(from_us, to_us, HOUR_US), True
@@ -164,9 +164,7 @@ async def every_hour(
         yield page
 
 
-async def every_step(
-    reads: Reads, steps: Sequence[GetTotalsRequest]
-) -> AsyncGenerator[Totals, None]:
+async def every_step(reads: Reads, steps: Sequence[GetTotalsRequest]) -> AsyncGenerator[Totals]:
     """Yields the totals of adjacent ranges of one series, such as the days of a zone."""
     for start in range(0, len(steps), PAGE_SIZE):
         page = steps[start : start + PAGE_SIZE]

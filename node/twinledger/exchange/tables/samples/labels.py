@@ -55,7 +55,11 @@ class LabelSurvey:
         at_time: dict[Hashable, _Cells] = {}
         kept = min(_TIMES_KEPT, _CELLS_KEPT // len(columns))
         for block in blocks:
-            for row in map(_Row, *(cells_of(block, it) for it in (columns, times, keys, readings))):
+            for row in map(
+                _Row,
+                *(cells_of(block, it) for it in (columns, times, keys, readings)),
+                strict=False,
+            ):
                 labels, time, key, _ = row
                 if time[0] == "":
                     continue

@@ -305,7 +305,11 @@ class _ChosenTime:
         copies = rivals
         for block in self._table.blocks():
             own = _texts(block, self._times)
-            copies = [it for it in copies if all(map(str.__contains__, own, _texts(block, it)))]
+            copies = [
+                it
+                for it in copies
+                if all(map(str.__contains__, own, _texts(block, it), strict=False))
+            ]
             if not copies:
                 break
         copied = {it[0] for it in copies}
@@ -397,7 +401,7 @@ class _ChosenTime:
         shifts_us: set[int] = set()
 
         def agrees(block: Block, own_us: list[int]) -> bool:
-            gaps_us = {*map(sub, own_us, reader.read(block).times_us)}
+            gaps_us = {*map(sub, own_us, reader.read(block).times_us, strict=False)}
             if spelled.is_utc_assumed and not counted.has_local_times and (form or own_form):
                 # Without the zone, only the minutes can be compared.
                 gaps_us = {(it + margin_us) % (HOUR_US // 4) - margin_us for it in gaps_us}

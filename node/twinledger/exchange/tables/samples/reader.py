@@ -293,7 +293,7 @@ class SampleReader:
                     yield Tally(Item.READINGS, Fate.REFUSED)
             if gaps := sum(fault is GAP for _, fault in faults):
                 yield Gaps(gaps)
-            columns = times_us, values, lines, texts, units
+            columns: Sequence[Sequence[Any]] = times_us, values, lines, texts, units
             times_us, values, lines, texts, units = (list(compress(it, keep)) for it in columns)
             if is_from_mirror(self._table) and self._table.separator:
                 values = [_MIRROR_GUARD.sub("", it) if type(it) is str else it for it in values]

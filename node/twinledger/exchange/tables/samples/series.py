@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import cache, lru_cache
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import (
@@ -32,8 +32,6 @@ from twinledger.inputs.headers import beyond_name, may_be_label, unit_under
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion, converted, quoted_unit
 from twinledger.ledger.errors import Code, LedgerError
-
-_Choice = TypeVar("_Choice")
 
 
 class SeriesKey(NamedTuple):
@@ -139,9 +137,9 @@ class SeriesTypes:
             answers=answers,
         )
 
-    def _by_subject(self, option: str, given: dict[str, _Choice]) -> dict[int | str, _Choice]:
+    def _by_subject[Choice](self, option: str, given: dict[str, Choice]) -> dict[int | str, Choice]:
         """Returns an option's choices by column, and in a long table also by series."""
-        choices: dict[int | str, _Choice] = {}
+        choices: dict[int | str, Choice] = {}
         for name, choice in given.items():
             if name == "*":
                 choices |= {it: choice for it in self._layout.values if it not in choices}

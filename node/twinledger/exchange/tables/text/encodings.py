@@ -103,7 +103,7 @@ def _unmarked(start: bytes) -> str:
 def _known(given: str) -> str:
     try:
         "a".encode(given)
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         detail = f"there is no encoding {quoted(given)}; --encoding takes one such as cp1250"
         raise LedgerError(Code.BAD_REQUEST, detail) from None
     return codecs.lookup(given).name

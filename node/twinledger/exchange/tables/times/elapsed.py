@@ -235,5 +235,5 @@ def _after(origin: Time, span_ns: Decimal) -> Time:
 def _text(read: _Reader, line: int, cell: str) -> str:
     try:
         return read(line, cell).isoformat()
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         return cell and f"{cell} ?"

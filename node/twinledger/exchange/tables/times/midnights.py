@@ -31,7 +31,9 @@ class Midnights:
         """Takes the next rows. `keys` name their series, and a time of 0 stands for none."""
         days, clocks = self._parts.dates_and_clocks(block)
         midnights = set(filter(_MIDNIGHT.match, set(clocks)))
-        rows = map(_Row, block.lines, days, times_us, map(midnights.__contains__, clocks))
+        rows = map(
+            _Row, block.lines, days, times_us, map(midnights.__contains__, clocks), strict=False
+        )
         for key, third in zip(keys, rows, strict=True):
             first, second = self._previous.get(key, (None, None))
             if not third.time_us or (second and second.time_us == third.time_us):

@@ -191,7 +191,9 @@ class TimeReader:
 
     def _check_setback(self, block: Block, times_us: Sequence[int]) -> None:
         """Warns if a series' rising times go back as they do without PM, or with a stale date."""
-        if not any(map(_SETBACK_US.__contains__, set(map(sub, times_us, times_us[1:])))):
+        if not any(
+            map(_SETBACK_US.__contains__, set(map(sub, times_us, times_us[1:], strict=False)))
+        ):
             return
         previous: dict[Hashable, tuple[int, int]] = {}
         for line, key, time_us in zip(block.lines, self._keys_of(block), times_us, strict=True):

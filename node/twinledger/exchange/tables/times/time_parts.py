@@ -414,7 +414,7 @@ class TimeParts:
             else:
                 return cells[0] if self._has_only_zone else MIDNIGHT.sub("", cells[0][:200])
             return (WALL_EPOCH + time.clock_us * MICROSECOND).date().isoformat()
-        except (ValueError, ArithmeticError):
+        except ValueError, ArithmeticError:
             return f"{' '.join(cells)} ?"
 
     def _clock(self, cells: list[str]) -> str:
@@ -427,7 +427,7 @@ class TimeParts:
         texts = [NO_DATE.sub("", it) for it, part in zip(cells, parts, strict=True) if not part]
         try:
             addends = [seconds_of(*each) for each in zip(cells, parts, strict=True) if each[1]]
-        except (ValueError, ArithmeticError):
+        except ValueError, ArithmeticError:
             return f"{' '.join(cells)}?"
         seconds = sum(addends, Decimal(0))
         if parts[0]:

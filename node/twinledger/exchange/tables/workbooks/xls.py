@@ -64,7 +64,7 @@ def read_xls(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
         return {
             key: replace(it, is_encoding_assumed=reader.is_encoding_assumed) for key, it in sheets
         }
-    except (ValueError, LookupError, struct.error):
+    except ValueError, LookupError, struct.error:
         detail = f"{name} begins like an old xls spreadsheet, but is truncated or damaged"
         raise LedgerError(Code.FILE_UNREADABLE, detail) from None
 

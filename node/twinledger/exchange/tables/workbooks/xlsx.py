@@ -10,7 +10,7 @@ import zipfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cached_property, lru_cache
-from itertools import chain, islice
+from itertools import chain, islice, repeat
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 from xml.parsers import expat
@@ -263,7 +263,7 @@ class XlsxCells:
                 self._loaded[sheet] = book.get_sheet_by_name(sheet)
             if (cells := self._loaded[sheet]).start is not None:
                 margin: list[object] = [""] * cells.start[1]
-                rows = (margin + each for each in chain(cells.iter_rows(), iter(list, None)))
+                rows = ([*margin, *each] for each in chain(cells.iter_rows(), repeat(())))
                 yield from enumerate(islice(rows, count), 1)
 
     @contextmanager

@@ -48,6 +48,6 @@ def _rows(table: str, key: bytes, raw: bytes) -> list[Values]:
             if projection.table.name == table
             for rest in projection.rows(leading, raw)
         ]
-    except (LedgerError, ValueError, TypeError):  # the repair needs a migrated database
+    except LedgerError, ValueError, TypeError:  # the repair needs a migrated database
         _logger.warning("the record %r is damaged: repair it (docs/operations/mirror.md)", key)
         return []

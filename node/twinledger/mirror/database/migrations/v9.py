@@ -181,6 +181,6 @@ def _alarms(connection: Connection, event: Row[Any]) -> list[Values]:
     try:
         ((signed, receipt),) = connection.execute(text(_TRANSACTION), position).all()
         return alarms_in(signed, receipt, (event.block_time_us, *position.values()))
-    except (LedgerError, DecodeError, ValueError, TypeError):  # the repair needs its migration
+    except LedgerError, DecodeError, ValueError, TypeError:  # the repair needs its migration
         _logger.warning("block %d is damaged: repair it (docs/operations/mirror.md)", event.height)
         return []

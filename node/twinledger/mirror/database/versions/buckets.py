@@ -143,7 +143,7 @@ class Buckets:
             changes[path] = NO_LEAVES if leaf.startswith(_DELETED) else leaf
         try:
             return ChangedSubtree(self._connection, stored, node, changes)
-        except (TypeError, ValueError):  # SQLite takes any type in any column
+        except TypeError, ValueError:  # SQLite takes any type in any column
             raise LedgerError(Code.DATA_DAMAGED, "a page of the stored tree") from None
 
     def _distribute(self, changes: Iterable[list[Change]], changed: set[int]) -> Iterator[None]:

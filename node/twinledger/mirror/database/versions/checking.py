@@ -131,7 +131,7 @@ def _entries(key: bytes, raw: bytes | None) -> list[tuple[str, bytes, bytes]]:
         if key.startswith(TWINS) and raw is not None:
             twin_id = TwinId(key.removeprefix(TWINS).decode())
             entries.append((twin_id, b"", TwinRecord.decode(twin_id, raw).property_root))
-    except (LedgerError, ValueError, TypeError, LookupError, AttributeError):
+    except LedgerError, ValueError, TypeError, LookupError, AttributeError:
         return [_UNREADABLE]  # SQLite takes any type in any column
     return entries
 
@@ -141,7 +141,7 @@ def _state_root(connection: Connection, height: int) -> bytes:
     headers = subtrees.headers(connection, range(height, height + 1))
     try:
         return BlockHeader.decode(headers[0]).state_root
-    except (LedgerError, TypeError, LookupError):
+    except LedgerError, TypeError, LookupError:
         return b""
 
 

@@ -6,7 +6,7 @@ Every query takes a few steps in the index for each key, however many versions t
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection, func, select
 
@@ -17,7 +17,6 @@ PAGE_KEYS: Final = 500
 AFTER_ALL_KEYS: Final = b"\xff"  # keys are ASCII
 AFTER_ALL_HEIGHTS: Final = 1 << 62
 
-_Item = TypeVar("_Item")
 _KEYS: Final = f"""
     WITH RECURSIVE walk(key) AS (
         SELECT (SELECT key FROM record_versions WHERE key >= ? ORDER BY key LIMIT 1)
@@ -59,7 +58,7 @@ def gaps(connection: Connection) -> list[range]:
     size = connection.scalar(select(func.coalesce(func.max(blocks.c.height) + 1, 0))) or 0
     covered = covered_ranges(connection)
     starts, stops = [0, *(it.stop for it in covered)], [*(it.start for it in covered), size]
-    return [gap for gap in map(range, starts, stops) if gap]
+    return [gap for gap in map(range, starts, stops, strict=False) if gap]
 
 
 def checkpoint_height(connection: Connection, covered: range, height: int) -> int:
@@ -68,7 +67,7 @@ def checkpoint_height(connection: Connection, covered: range, height: int) -> in
     return int(query_rows(connection, query, (covered.start, height))[0][0] or covered.start)
 
 
-def pages_of(items: Iterable[_Item]) -> Iterator[list[_Item]]:
+def pages_of[Item](items: Iterable[Item]) -> Iterator[list[Item]]:
     """Yields items in lists of at most `PAGE_KEYS`."""
     rest = iter(items)
     return iter(lambda: list(islice(rest, PAGE_KEYS)), [])

@@ -39,7 +39,7 @@ class Passing(NamedTuple):
                     yield raw[start : start + key_size], height, raw[end - size : end]
                     at = end
                 rest = raw[at:]
-        except (zlib.error, TypeError):
+        except zlib.error, TypeError:
             rest = b"?"
         if rest or (self.packed and not stream.eof):
             raise LedgerError(Code.DATA_DAMAGED, f"the totals of checkpoint {self.height}")

@@ -179,5 +179,5 @@ def unpack_keys(packed: bytes) -> list[bytes]:
     """Returns the keys again, or raises DATA_DAMAGED."""
     try:
         return zlib.decompress(packed).split(b"\0") if packed else []
-    except (zlib.error, TypeError):
+    except zlib.error, TypeError:
         raise LedgerError(Code.DATA_DAMAGED, "the stored lists of keys") from None

@@ -34,7 +34,7 @@ _logger = logging.getLogger(__name__)
 class _Work(NamedTuple):
     height: int
     first_covered: int
-    steps: Generator[None, None, None]
+    steps: Generator[None]
 
 
 class Upkeep:
@@ -93,7 +93,7 @@ def forget_trees(connection: Connection) -> None:
     connection.execute(update(schema.version_checkpoints).values(tree_from=None, pending=None))
 
 
-def _steps(connection: Connection, covered: range, height: int) -> Generator[None, None, None]:
+def _steps(connection: Connection, covered: range, height: int) -> Generator[None]:
     yield
     if last_passing(connection, covered, height).height != height:  # a repair has removed them
         checkpoints.store_checkpoint(connection, height)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from sqlalchemy import Connection, select
 
@@ -134,7 +134,8 @@ class Draft:
                 metadata[name] = table.address
         is_stamped = ownership.require_own(self.site.store, self.state)
         if metadata or height != getattr(self.state, self._column):
-            after = LakeState(**self.state._asdict() | {"revision": revision, self._column: height})
+            changed: dict[str, Any] = {self._column: height}
+            after = self.state._replace(revision=revision, **changed)
             self.site.commit(Commit(self.state, after, added, removed, metadata))
             self.site.uncommitted.difference_update(each.name for each in added)
             self.state, self._committed, is_stamped = after, files, False

@@ -93,7 +93,8 @@ class Store:
         path, rows = self._create(file.name), 0
         slots, times, heights = list[int](), list[int](), list[int]()
         parts = list[tuple[int, int, int]]()
-        options = writer_options(first, _INTEGERS, "time_us") | {"write_statistics": [*_INTEGERS]}
+        options = writer_options(first, _INTEGERS, "time_us")
+        options["write_statistics"] = [*_INTEGERS]
         with path.open("r+b") as output:
             with parquet.ParquetWriter(output, SCHEMAS[kind], **options) as it:
                 for group in chain([first], rest):

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, Concatenate, Final, NamedTuple, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, NamedTuple
 
 from sqlalchemy import Connection, select
 
@@ -24,8 +24,6 @@ from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.mirror.lake.report import day_text
 from twinledger.twins.private.collections import Collection, first_kept_day
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 Caller = Callable[[str, tuple[object, ...]], Future[Any]]
 """Starts a method of `NodeCalls` in the mirror."""
 
@@ -128,7 +126,7 @@ class Work:
         with self.reading() as connection:
             yield QuickState(connection)
 
-    def start(
+    def start[**Arguments, Result](
         self,
         method: Callable[Concatenate[NodeCalls, Arguments], Awaitable[Result]],
         /,
@@ -138,13 +136,13 @@ class Work:
         """Starts a call to the node."""
         return self.caller(method.__name__, arguments)
 
-    def finish(self, call: Future[Result]) -> Result:
+    def finish[Result](self, call: Future[Result]) -> Result:
         """Returns the result of a long job's call, and does urgent work meanwhile."""
         while wait([call], WAIT_SECONDS).not_done:
             self.pause()
         return call.result()
 
-    def paced(self, items: Iterable[Result]) -> Iterator[Result]:
+    def paced[Result](self, items: Iterable[Result]) -> Iterator[Result]:
         """Yields a long job's items, and pauses after each."""
         for item in items:
             yield item

@@ -99,7 +99,7 @@ class GapFiller:
             return spans(connection)
 
 
-async def _batches(request: ReplayRequest) -> AsyncGenerator[list[ReplayedBlock], None]:
+async def _batches(request: ReplayRequest) -> AsyncGenerator[list[ReplayedBlock]]:
     """Yields the results of a child, which waits while its socket is full; raises its error."""
     try:
         async with children.running("replay", WORKER) as child:

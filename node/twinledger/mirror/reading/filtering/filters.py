@@ -267,7 +267,7 @@ def _operand(name: str, text: str, *, has_order: bool = False) -> Operand:
     """Reads a number, true, false or a quoted text as JSON. Anything else is a text as it is."""
     try:
         json.loads(text, parse_int=str)  # only the syntax matters here
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return Operand(_storable(name, text), text)
     try:
         value = json_value(text)

@@ -8,7 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import astuple, replace
 from functools import reduce
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading.answers import (
@@ -36,8 +36,6 @@ from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import of_filter
 from twinledger.proofs.series.gaps import Gap, GapKind, merged
-
-Key = TypeVar("Key", bound=Hashable)
 
 _CLOSED: Final = (GapKind.PRIVATE, GapKind.ERASED)
 """The kinds of gaps for which a twin without a figure counts as private."""
@@ -112,7 +110,9 @@ def _candidates(view: View, where: Filter, holding: Holding) -> list[str]:
     return twin_ids
 
 
-def _grouped(shares: Iterable[Share], key: Callable[[Share], Key]) -> dict[Key, list[Share]]:
+def _grouped[Key: Hashable](
+    shares: Iterable[Share], key: Callable[[Share], Key]
+) -> dict[Key, list[Share]]:
     groups = defaultdict[Key, list[Share]](list)
     for each in shares:
         groups[key(each)].append(each)

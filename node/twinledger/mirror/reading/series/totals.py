@@ -135,7 +135,7 @@ def _of_holding(
 def _with_private(log: Log, parts: Sequence[Totals], period: Period) -> Iterator[Totals]:
     """Yields the totals of a period's parts with their private samples."""
     rows = log.between([each.from_us for each in parts], period) if parts else ()
-    figures = {row[0]: (*row[1:5], row[5] or 0.0) for row in rows}
+    figures: dict[int, tuple[Any, ...]] = {row[0]: (*row[1:5], row[5] or 0.0) for row in rows}
     for each in parts:
         changes = log.changes(Period(each.from_us, each.to_us))
         private = replace(

@@ -64,7 +64,7 @@ def read(
     includes: Callable[[Sql], Sql],
     paths: Sequence[str],
     objects: Sequence[str],
-) -> Generator[ChangedTwin, None, None]:
+) -> Generator[ChangedTwin]:
     """Yields those of some twins that meet a condition, in any order.
 
     Args:
@@ -120,7 +120,7 @@ def holders(view: View, passes: Callable[[Item], bool]) -> list[str]:
     return sorted(result)
 
 
-def _rows(view: View, query: Select[Any]) -> Generator[Any, None, None]:
+def _rows(view: View, query: Select[Any]) -> Generator[Any]:
     """Yields rows in bounded memory, and ends at the query's time limit."""
     with closing(streamed(view.connection, query)) as batches:
         for batch in batches:

@@ -122,7 +122,7 @@ class Counter:
 
     def _falls(self) -> Iterator[int]:
         levels = self.levels
-        for index in compress(count(1), map(gt, levels, islice(levels, 1, None))):
+        for index in compress(count(1), map(gt, levels, islice(levels, 1, None), strict=False)):
             if levels[index - 1] - levels[index] > _ROUNDING * abs(levels[index - 1]):
                 self._check_time()
                 yield index

@@ -97,7 +97,7 @@ class Rows(NamedTuple):
         """Returns the columns that order a twin's logged values."""
         return [self.table.c[n] for n in ("time_us", "version", "position") if n in self.table.c]
 
-    def of(self, twin_id: Sql | str, *columns: Sql) -> Select[Any]:
+    def of(self, twin_id: Sql | str, *columns: Sql) -> Select[*tuple[Any, ...]]:
         """Returns a query for one twin's rows."""
         query = select(*columns).select_from(self.table).correlate_except(self.table)
         if self.series is None:

@@ -164,7 +164,7 @@ class Selection:
             tests.append(self._last_update_height(twin_id) <= view.height)
         return and_(true(), *tests, rights.sees(view, twin_id))
 
-    def past_twins(self, *paths: str) -> Generator[ChangedTwin, None, None]:
+    def past_twins(self, *paths: str) -> Generator[ChangedTwin]:
         """Yields the twins of a selection of changed ones, with their values at some paths."""
         view, plain = self.view, replace(self, predicates=())
         candidates = changed_twins.ids(view)

@@ -174,7 +174,7 @@ def _conversions(path: str | None, units: Iterable[str]) -> dict[str, Conversion
 def _converted(changes: dict[str, Conversion], position: Position) -> tuple[Fraction, str]:
     try:
         return changes[position.unit].exact(number_of(position.key)), position.twin_id
-    except (KeyError, ValueError, OverflowError):
+    except KeyError, ValueError, OverflowError:
         raise LedgerError(Code.BAD_CURSOR) from None
 
 

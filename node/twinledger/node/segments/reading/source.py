@@ -7,7 +7,7 @@ unshared or has expired, although a file may still hold it.
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final, TypeVar
+from typing import Final
 
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -26,8 +26,6 @@ from twinledger.twins.visibility import Visibility
 _OBTAINED_DAYS_MAX: Final = 4
 _TAIL: Final = 16
 _NOT_HERE: Final = (Code.CONTENT_UNAVAILABLE, Code.CONTENT_DAMAGED)
-
-Result = TypeVar("Result")
 
 
 @dataclass
@@ -129,7 +127,7 @@ class SeriesReads:
     segments: Segments
     threads: ReaderThreads
 
-    async def run(
+    async def run[Result](
         self, caller: Caller, read: Callable[[ReadableFiles], Result], min_height: int = 0
     ) -> Result:
         """Runs a read. If it lacks a file, it runs again after an attempt to fetch that."""

@@ -234,7 +234,7 @@ def parse(kind: Any, raw: bytes) -> Any:
         content = json_form.parse(raw.decode("utf-8-sig"))
         if _SURROGATE.search(raw):
             json.dumps(content, ensure_ascii=False).encode()
-    except (UnicodeError, RecursionError):
+    except UnicodeError, RecursionError:
         refuse("", "the body is not valid UTF-8, or has half of a surrogate pair")
     is_one_of_many = get_origin(kind) is tuple and isinstance(content, dict)
     return _read(kind, [content] if is_one_of_many else content, "")

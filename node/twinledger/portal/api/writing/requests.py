@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final, TypeVar, TypeVarTuple
+from typing import Final
 
 from fastapi import Request
 
@@ -28,9 +28,6 @@ from twinledger.portal.api.writing.bodies import time_us_of
 from twinledger.portal.signing.idempotency import Idempotency
 from twinledger.portal.signing.signer import Actor, Signer
 from twinledger.portal.web.bodies import entity_tags
-
-Built = TypeVar("Built")
-Arguments = TypeVarTuple("Arguments")
 
 IF_MATCH: Final = "If-Match"
 IDEMPOTENCY_KEY: Final = "Idempotency-Key"
@@ -87,7 +84,9 @@ class Write:
         """Whether the work on its body would hold up other requests."""
         return len(self.raw) > _SMALL_BYTES_MAX
 
-    async def built(self, build: Callable[[*Arguments], Built], *arguments: *Arguments) -> Built:
+    async def built[Built, *Arguments](
+        self, build: Callable[[*Arguments], Built], *arguments: *Arguments
+    ) -> Built:
         """Returns the result of work that grows with the body; from a thread if that is large."""
         return await asyncio.to_thread(build, *arguments) if self.is_large else build(*arguments)
 

@@ -81,7 +81,7 @@ def _fields(message: object) -> Fields:
         if isinstance(fields, dict) and len(fields) <= FIELDS_MAX:
             "".join([*fields, *fields.values()]).encode()  # only texts, and no half of a character
             return fields
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         pass
     raise LedgerError(Code.BAD_REQUEST, "the form's fields cannot be read")
 
@@ -90,7 +90,8 @@ def text_area(label: str, name: str, content: str = "", **more: Any) -> Tag:
     """Adds a labelled field of several lines."""
     with Tag("label", "field"):
         elements.text(label, "note")
-        return Tag("textarea", name=name, defaultValue=content, **({"rows": 3} | more))
+        more.setdefault("rows", 3)
+        return Tag("textarea", name=name, defaultValue=content, **more)
 
 
 def select(label: str, name: str, options: Mapping[str, str], chosen: str = "") -> Tag:

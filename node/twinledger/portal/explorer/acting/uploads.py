@@ -149,7 +149,7 @@ class FileField:
             answer = await self._ask(_PART % (self._input.id, start, end))
             try:
                 part = base64.b64decode(answer, validate=True)
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 part = b""
             if len(part) != end - start:
                 detail = "the browser cannot read the file, which may have changed; choose it again"

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby, islice, zip_longest
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client import Change, Difference, DifferenceKind, Operation, Simulation
 from twinledger.client.internal.writing import from_message
@@ -22,7 +22,6 @@ from twinledger.proofs.wording.catalogue import describe, say
 from twinledger.proofs.wording.phrases import capital
 from twinledger.twins.operations.exposure import path_of
 
-Item = TypeVar("Item")
 Vocabularies: TypeAlias = Mapping[str, Vocabulary]
 """The words of each twin's model, by the twin's id."""
 JUDGED: Final = "The ledger cannot tell the duration, so a mirror judges any alarm."
@@ -319,7 +318,7 @@ def add_exact(
         )
 
 
-def _in_portions(
+def _in_portions[Item](
     items: Sequence[Item], add: Callable[[Item], object], *, is_folded: bool = False
 ) -> None:
     box, count = elements.line(classes="rows"), 0

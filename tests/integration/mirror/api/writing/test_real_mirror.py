@@ -93,7 +93,7 @@ def test_every_request_with_a_key_takes_effect_once_although_the_mirror_is_kille
                 answer = session.post(
                     f"{mirror.url}/api/v1{path}", json=body, headers=headers, timeout=WITHIN_S
                 )
-            except (requests.ConnectionError, requests.exceptions.ChunkedEncodingError):
+            except requests.ConnectionError, requests.exceptions.ChunkedEncodingError:
                 return False
             assert answer.ok or answer.status_code > 500, answer.text
             received.append(answer)

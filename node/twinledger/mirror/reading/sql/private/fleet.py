@@ -7,7 +7,7 @@ then finds them there.
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from enum import StrEnum
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
@@ -18,8 +18,6 @@ from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.twins.private.keys import SERIES_SHIFT
 from twinledger.twins.series.totals import CALENDAR_END_US
-
-Result = TypeVar("Result")
 
 SERIES: Final = f"slot >> {SERIES_SHIFT}"
 """The `Bound.number` of a row."""
@@ -130,7 +128,7 @@ def changed_later(view: View, period: Period) -> set[int]:
     return view.once((changed_later, query), lambda: {each for (each,) in lake.rows(query)})
 
 
-def by_series(
+def by_series[Result](
     view: View,
     question: Hashable,
     series: Collection[Bound],
