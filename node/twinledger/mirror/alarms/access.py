@@ -72,9 +72,7 @@ def unreadable(view: View, source: Source, head: Head) -> list[tuple[int, int, s
     """Returns the periods in which the private tables at a head may rest on unreadable samples."""
     periods = [*source.lost]
     periods += [  # until the keeper has deleted what rests on them
-        it[:3]
-        for it in source.overhangs
-        if head.height < it.height or head.time_us < max(it.expired_us, 1)
+        it[:3] for it in source.overhangs if it.is_after(head.height, head.time_us)
     ]
     if (bound := source.bound) and bound.hidden:
         key = unreadable, bound.number, view.height

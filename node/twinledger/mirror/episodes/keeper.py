@@ -165,7 +165,7 @@ class Keeper:
 
     def _check_twins(self, view: View, roster: Roster) -> None:
         reshaped, is_erasing = news.reshaped_twins(view, self._checked.height)
-        roster.note_terms(view, is_erasing=is_erasing)
+        roster.note_terms(view, self.head, is_erasing=is_erasing)
         for twin_id in reshaped:
             roster.note_twin(twin_id)
         self._checked = Head(view.height, _block_hash(view, view.height))

@@ -29,6 +29,10 @@ class Overhang(NamedTuple):
     height: int = 0
     expired_us: int = 0
 
+    def is_after(self, height: int, time_us: int) -> bool:
+        """Returns whether it was lost after a block and a time. The time 0 is before all losses."""
+        return height < self.height or time_us < max(self.expired_us, 1)
+
 
 def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
     """Yields the periods of a private series that a view's reader cannot have, with the reason."""

@@ -4,18 +4,20 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, delete, insert, select, true, update
 
+from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import block_time_us, inputs_of
+from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
 
 STRETCHES: Final = (episode_schema.pieces, episode_schema.episodes)
 
 
-def erase(track: Track, from_us: int, to_us: int, store: Connection) -> None:
-    """Deletes all that rests on the private samples of a period."""
+def erase(track: Track, from_us: int, to_us: int, store: Connection) -> list[Alarm]:
+    """Deletes all that rests on the private samples of a period, and returns the alarms."""
     pieces, episodes = STRETCHES
     key = {"twin_id": track.twin_id, "rule": track.rule}
     rests = (
@@ -29,11 +31,19 @@ def erase(track: Track, from_us: int, to_us: int, store: Connection) -> None:
             store.execute(delete(table).filter_by(**key, as_recorded=as_recorded).where(within))
         track.outdate(start_us, end_us or END_US)
     track.prefixes.clear()
-    _erase_alarms(store, key, [(from_us, to_us)])
+    return _erase_alarms(store, key, [(from_us, to_us)])
 
 
-def erase_former(view: View, store: Connection) -> None:
-    """Deletes those alarms of replaced versions that rest on samples which the mirror has lost."""
+def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
+    """Deletes those alarms of replaced versions that rest on samples which the mirror has lost.
+
+    Returns:
+        Those that went with an overhang which was lost after `head`. They may have rested on the
+        next binding's samples alone.
+    """
+    doubtful: list[Alarm] = []
+    # A step reads the clock after it has opened its view, so a head can be ahead of its last check.
+    checked_us = head.time_us - HOUR_US
     query = """SELECT twin_id, rule, rule_version FROM episode_alarms
         EXCEPT SELECT twin_id, rule, rule_version FROM episode_tracks"""
     for twin_id, rule, version in bulk.all_rows(store, query):
@@ -44,20 +54,23 @@ def erase_former(view: View, store: Connection) -> None:
         if lost := [it[:2] for source in inputs.sources for it in source.lost]:
             _erase_alarms(store, key, lost)
         for it in (each for source in inputs.sources for each in source.overhangs):
-            _erase_alarms(store, key, [it[:2]], it.height or END_US)
+            if it.is_after(head.height, checked_us):
+                doubtful += _erase_alarms(store, key, [it[:2]], it.height or END_US)
+    return doubtful
 
 
 def _erase_alarms(
     store: Connection, key: dict[str, Any], periods: list[tuple[int, int]], height: int = END_US
-) -> None:
-    """Leaves those that were raised after a block."""
+) -> list[Alarm]:
+    """Returns what it deletes. It leaves those that were raised after a block."""
     alarms, end_us = episode_schema.alarms, max(it[1] for it in periods)
     query = (
         select(alarms).filter_by(**key).where(alarms.c.basis_us < end_us, alarms.c.height <= height)
     )
     rows = map(Alarm._make, store.execute(query))
-    gone = [(it.alarm_id,) for it in rows if any(it.rests_on(*each) for each in periods)]
-    bulk.delete(store, alarms, gone)
+    gone = [it for it in rows if any(it.rests_on(*each) for each in periods)]
+    bulk.delete(store, alarms, [(it.alarm_id,) for it in gone])
+    return gone
 
 
 def copy_layer(track: Track, store: Connection) -> None:

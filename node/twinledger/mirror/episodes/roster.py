@@ -18,8 +18,10 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import revisions, terms
+from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import Inputs, Source, block_time_us, inputs_of
+from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.episodes.terms import Term
 from twinledger.mirror.episodes.tracks import Track, condition_of, signature
 from twinledger.mirror.reading.answers import SERIES_PREFIX
@@ -33,6 +35,8 @@ from twinledger.twins.rules.expressions import path_in_twin
 TRACKS_MAX = 250_000
 _METHOD: Final = 2
 """The way in which corrections change alarms. A corrected track of another one is scanned again."""
+_KNOWS_OVERHANGS: Final = "overhangs"
+"""The note of a private track whose store loses alarms with their overhangs."""
 
 
 class Roster:
@@ -61,9 +65,12 @@ class Roster:
         self.ending: set[Track] = set()
         self.changed: set[Track] = set()
         self.busy: dict[Track, None] = {}
-        self.writes: list[Callable[[Connection], None]] = []
+        self.writes: list[Callable[[Connection], object]] = []
         self._acceptances, self._day = terms.Acceptances(), 0
         self._has_seen_lake = False
+        self._knows_overhangs = all(
+            _KNOWS_OVERHANGS in json.loads(it.sources or "{}") for it in self if is_private
+        )
 
     def __iter__(self) -> Iterator[Track]:
         return (it for own in self.tracks.values() for it in own.values())
@@ -122,7 +129,11 @@ class Roster:
     def note_late_block(self, track: Track, height: int) -> None:
         """Has a track go through the terms again that lacked a block's private samples."""
         track.is_sealed &= height > track.next_term_height
-        if track.terms_digest and height <= track.since_height:
+        if height <= track.since_height:
+            self._repeat_terms(track)
+
+    def _repeat_terms(self, track: Track) -> None:
+        if track.terms_digest:
             track.terms_digest = "?"
             track.note(past=track.terms_digest)
             self.changed.add(track)
@@ -137,7 +148,7 @@ class Roster:
             else:
                 self.unchecked[each] = None
 
-    def note_terms(self, view: View, *, is_erasing: bool) -> None:
+    def note_terms(self, view: View, head: Head, *, is_erasing: bool) -> None:
         """Has the twins checked whose rules have changed, or whose samples expire."""
         rules, twin_ids = self._acceptances.changes(view)
         self.unchecked |= dict.fromkeys(twin_ids)
@@ -149,7 +160,20 @@ class Roster:
                 if source.bound and any(it.keep_days for it in source.bound.bindings):
                     self.urgent.add(track.twin_id)
         if is_erasing and self.is_private:
-            self.writes.append(partial(revisions.erase_former, view))
+            since = head if self._knows_overhangs else Head()
+            self._knows_overhangs = True
+            self._erase_and_restore(partial(revisions.erase_former, view, since))
+
+    def _erase_and_restore(self, erase: Callable[[Connection], list[Alarm]]) -> None:
+        """Has earlier terms judged again if they lose alarms, as a new mirror would judge them."""
+
+        def write(store: Connection) -> None:
+            for it in erase(store):
+                track = self.tracks.get(it.twin_id, {}).get(it.rule)
+                if track and (it.rule_version != track.rule_version or track.earlier_terms):
+                    self._repeat_terms(track)
+
+        self.writes.append(write)
 
     def note_taken(self, height: int) -> None:
         """Has the twins checked whose next term can begin. The blocks up to a height are in."""
@@ -288,6 +312,7 @@ class Roster:
             "past": track.terms_digest,
             "last": track.next_term_height,
             "unrenewed": track.unrenewed,
+            _KNOWS_OVERHANGS: self.is_private,
         }
         new |= {name: it for name, it in notes.items() if it} | {"method": _METHOD}
         names = ["columns", "doubt_us", *["method"] * track.is_corrected]
@@ -306,8 +331,11 @@ class Roster:
         was_lost, is_lost = ({*map(tuple, it.get("lost", ()))} for it in (old, new))
         for from_us, to_us, _, column in was_lost ^ is_lost if old else ():
             track.outdate(from_us, to_us, column)
-            if any(it[:2] == (from_us, to_us) for it in is_lost):
-                self.writes.append(partial(revisions.erase, track, from_us, to_us))
+            erase = partial(revisions.erase, track, from_us, to_us)
+            if any(it[:2] == (from_us, to_us) for each in inputs.sources for it in each.overhangs):
+                self._erase_and_restore(erase)
+            elif any(it[:2] == (from_us, to_us) for it in is_lost):
+                self.writes.append(erase)
         track.sources = json.dumps(new, separators=(",", ":"))
         self.touch(track)
 

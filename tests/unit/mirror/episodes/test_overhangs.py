@@ -14,6 +14,7 @@ from twinledger.client import Permission
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms import exposure, queries
+from twinledger.mirror.episodes import roster, sources
 from twinledger.mirror.lake.checking import check_lake
 
 pytestmark = pytest.mark.slow
@@ -159,3 +160,56 @@ def test_an_alarm_right_after_an_erasure_stays_also_when_its_rule_is_replaced(tm
         it.settle()
         it.settle(2 * DAY)
         assert [peak for _, peak in it.seen(UTILITY)] == [PEAK]
+
+
+def replace_rule(it, series):
+    it.append(time_us=at(now(it) + 30))
+    it.settle()
+    it.slot("load")
+    it.adopt(BRIEF.replace("8", "99").replace("heat", series), 3)
+    it.settle()
+
+
+@pytest.mark.parametrize("series", ["heat", "load"])
+@pytest.mark.parametrize("is_closed", [False, True], ids=["open", "closed"])
+def test_a_replaced_versions_alarm_of_the_next_period_outlasts_the_overhang(
+    tmp_path, series, is_closed
+):
+    with closing(Carried(tmp_path, UTILITY, keep_days=5)) as it:
+        it.adopt(BRIEF, 2)
+        it.log([(62, 4.0)])
+        it.run(op.bind_series("box", ["heat"], FOLLOWING, replaces=True))
+        log_soon(it)
+        replace_rule(it, series)
+        if is_closed:
+            it.run(op.close_alarm("box", "warm", it.alarms()[0].version))
+            it.settle()
+        state = "closed" if is_closed else "open"
+        (alarm,) = it.alarms(state)
+        it.append(time_us=at(now(it) + 7 * DAY))
+        it.settle()
+        (kept,) = it.alarms(state)
+        assert (kept.alarm_id, kept.peak, kept.held_us) == (alarm.alarm_id, PEAK, alarm.held_us)
+        assert knows(it, UTILITY) or is_closed
+        it.append(time_us=at(now(it) + 2 * DAY))
+        it.restart()
+        it.settle()
+        assert it.alarms(state) == [kept]
+
+
+@pytest.mark.parametrize("series", ["heat", "load"])
+def test_tables_that_know_of_no_overhang_lose_the_alarms_of_expired_ones(
+    tmp_path, monkeypatch, series
+):
+    with closing(Carried(tmp_path, UTILITY, keep_days=5)) as it:
+        with monkeypatch.context() as earlier:
+            earlier.setattr(sources, "lost_overhangs", lambda *_: ())
+            earlier.setattr(roster, "_KNOWS_OVERHANGS", "_")
+            it.adopt(BRIEF, 2)
+            log_soon(it)
+            it.run(op.bind_series("box", ["heat"], FOLLOWING, replaces=True))
+            replace_rule(it, series)
+            it.append(time_us=at(now(it) + 30 * DAY))
+            assert is_stored(it)
+        it.restart()
+        assert not is_stored(it)
