@@ -250,7 +250,7 @@ func asKeptOut(failure *Error, t *Transaction, final bool) *Error {
 	}
 	receipt := &Receipt{&pb.Receipt{
 		TransactionId: slices.Clone(t.id[:]), Outcome: "REJECTED", Code: string(failure.Code), Detail: failure.Detail,
-		FailedOperation: proto.Uint32(uint32(index)), Fields: failure.Fields,
+		FailedOperation: new(uint32(index)), Fields: failure.Fields,
 	}}
 	return &Error{Code: failure.Code, Detail: failure.Detail, Fields: failure.Fields, Receipt: receipt, verdict: noEffect, final: final}
 }

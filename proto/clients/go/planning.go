@@ -237,7 +237,7 @@ func targetOf(o *pb.Operation) target {
 	t := target{twin: cmp.Or(carrierOf(o).GetTwinId(), o.GetRecord().GetTwinId(), o.GetRelate().GetSourceId(),
 		o.GetSendCommand().GetTwinId(), o.GetAnswerCommand().GetTwinId())}
 	if m, ok := carrierOf(o).(interface{ GetModel() string }); ok {
-		t.newModel = proto.String(m.GetModel())
+		t.newModel = new(m.GetModel())
 	}
 	for _, batch := range o.GetRecord().GetBatches() {
 		for _, us := range batch.TimesUs {

@@ -80,7 +80,7 @@ async function bundle(entry, define = {}, plugins = []) {
     bundle: true,
     minify: true,
     format: "iife",
-    target: "es2022",
+    target: "es2025",
     legalComments: "none",
     define,
     plugins: [withoutAdvice, ...plugins],

@@ -110,9 +110,9 @@ const CALLS: Record<string, (ledger: tl.Ledger, request: Request) => Promise<unk
     return receipt && receiptJson(receipt);
   },
   get: ({ twins }, { twin }) => twins.get(twin).then(twinJson),
-  list: ({ twins }, { prefix }) => collect(twins.list({ prefix }), twinJson),
+  list: ({ twins }, { prefix }) => Array.fromAsync(twins.list({ prefix }), twinJson),
   history: ({ twins }, { twin, after_version }) =>
-    collect(twins.history(twin, { afterVersion: after_version }), updateJson),
+    Array.fromAsync(twins.history(twin, { afterVersion: after_version }), updateJson),
   hand_over: ({ twins }, { twin, receiver, observed_at, note, with_parts }) =>
     twins.handOver(twin, receiver, { at: observed_at, note, withParts: with_parts }),
   sell: ({ twins }, { twin, receiver, rules, keeps_custody, grants_writes }) =>
@@ -160,12 +160,6 @@ function timeout({ timeout_seconds }: Request) {
 
 function parsed(message: string) {
   return fromBinary(OperationSchema, Buffer.from(message, "hex"));
-}
-
-async function collect<T>(items: AsyncIterable<T>, convert: (item: T) => unknown) {
-  const collected = [];
-  for await (const item of items) collected.push(convert(item));
-  return collected;
 }
 
 function receiptJson({ transactionId, height, cursor, events }: tl.Receipt) {

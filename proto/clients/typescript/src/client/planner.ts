@@ -79,8 +79,7 @@ export class Planner {
   /** Notes that a transaction may change its twins' models at any time until `end`. */
   begin({ modelChanges }: Deliveries): void {
     for (const change of modelChanges) {
-      const pending = this.#pending.get(change.twinId) ?? new Set();
-      this.#pending.set(change.twinId, pending.add(change));
+      this.#pending.getOrInsert(change.twinId, new Set()).add(change);
     }
   }
 

@@ -387,11 +387,10 @@ function samplesOf({ kind }: Operation): Record<string, [Timestamp, Value][]> {
     ? kind.value.batches
     : []) {
     const column = [...doubles, ...ints, ...values.map((each) => fromWire(each))];
-    const samples = bySeries.get(pathName(series)) ?? [];
+    const samples = bySeries.getOrInsert(pathName(series), []);
     for (const [index, us] of timesUs.entries()) {
       samples.push([new Timestamp(us), fromCanonical(column[index] ?? null)]);
     }
-    bySeries.set(pathName(series), samples);
   }
   return Object.fromEntries(bySeries);
 }

@@ -49,8 +49,7 @@ export async function trustedAnswer<T>(
     }
     node.sparedUntil = 0;
     const substance = JSON.stringify([reply.value]);
-    const members = votes.get(substance) ?? new Set();
-    votes.set(substance, members.add(node.member));
+    const members = votes.getOrInsert(substance, new Set()).add(node.member);
     return node.isOwn || members.size >= enough ? reply : undefined;
   };
   for (const group of [own ? [own] : [], others.slice(0, enough), others.slice(enough), spared]) {

@@ -47,7 +47,7 @@ export async function* history(
 ): AsyncGenerator<TwinUpdate, void> {
   let last = reads.verifies ? await reads.version(twinId, limitOf()) : undefined;
   let held: UpdateMessage[] = [];
-  for (let afterVersion = after; last === undefined || afterVersion < last; ) {
+  for (let afterVersion = after; last === undefined || afterVersion < last;) {
     const page = await reads.session.read(limitOf(), (node, limit) =>
       historyPage(reads, node, { twinId, afterVersion, last }, limit),
     );

@@ -6,12 +6,12 @@ import { isReport } from "../verify/excursions/entries.js";
 import type { CustodyEntry } from "../verify/excursions/result.js";
 import { describeEntry } from "../wording/case.js";
 import { say } from "../wording/catalogue.js";
-import { grouping, unitText, value } from "../wording/phrases.js";
+import { unitText, value } from "../wording/phrases.js";
 import { companiesOf, type Entry, type OverTime, type Series } from "./report.js";
 import { datesOf, ofPeriods, ofPoints, ofPrivate, RARE } from "./series.js";
 
 export function ofCase(claim: checked.CheckedCase): OverTime {
-  const samples = grouping(
+  const samples = Map.groupBy(
     claim.timeline.filter((entry) => entry.kind === "sample"),
     (entry) => `${entry.twinId} ${entry.name}`,
   );
@@ -106,7 +106,7 @@ function ofTotals(totals: checked.CaseSeries, listed: readonly checked.SampleEnt
 /** Values in different units get different charts. */
 function ofValues({ twinId, path, section, label, points, complete }: checked.Course): Series[] {
   const subject = say("property", twinId, path, section);
-  const byUnit = grouping(points, ({ unit }) => unit);
+  const byUnit = Map.groupBy(points, ({ unit }) => unit);
   const gaps = say("between", complete && byUnit.size === 1);
   return [...byUnit].flatMap(([unit, some]) => {
     const dates = datesOf(some.map(({ origin }) => origin.observedAtUs !== null));

@@ -5,7 +5,6 @@ import { type Operation, OperationSchema } from "../v1/operation_pb.js";
 import type { CheckedCase, TimelineEntry } from "../verify/case-result.js";
 import { say, sentences } from "./catalogue.js";
 import { describeOperation } from "./operations.js";
-import { grouping } from "./phrases.js";
 
 const ENTRIES_MAX = 5;
 const ALARM_NAMES_MAX = 3;
@@ -30,7 +29,7 @@ export function describeEntry(entry: TimelineEntry): EntryDescription {
 export function describeDisclosure(claim: CheckedCase): string[] {
   const records = claim.states.flatMap((state) => state.twins);
   const keys = new Map<string, Set<string>>();
-  for (const [id, own] of grouping(records, ({ twin }) => twin.id)) {
+  for (const [id, own] of Map.groupBy(records, ({ twin }) => twin.id)) {
     keys.set(id, new Set(own.flatMap(({ leaves }) => leaves.map((leaf) => leaf.key))));
   }
   return sentences("case_disclosure", claim, keys, claim.operations, claim.receipts);
@@ -56,7 +55,7 @@ export function caseShape(claim: CheckedCase): object {
 function weighty(timeline: readonly TimelineEntry[]): TimelineEntry[] {
   const newestFirst = timeline.toReversed();
   const alarms = newestFirst.filter(({ kind }) => kind === "alarm");
-  const byName = [...grouping(alarms, (alarm) => alarm.name).values()];
+  const byName = [...Map.groupBy(alarms, (alarm) => alarm.name).values()];
   const hasOutcome = timeline.some(isOutcome);
   const sinceLastAlarm = timeline.slice(timeline.findLastIndex(({ kind }) => kind === "alarm") + 1);
   const ranked = new Set([

@@ -75,7 +75,7 @@ function pair(key: unknown, content: unknown): Pair {
 
 function groups(pairs: Pair[]) {
   return Array.from(
-    phrases.grouping(pairs, (each) => each.key),
+    Map.groupBy(pairs, (each) => each.key),
     ([key, own]) => ({ key, items: own.map((each) => each.content), count: own.length }),
   );
 }

@@ -130,14 +130,3 @@ export function duration(spanUs: bigint): string {
   const phrases = Object.entries(parts).flatMap(([unit, n]) => (n ? [plural(n, unit)] : []));
   return listing(phrases) || "less than a minute";
 }
-
-/** Returns items by their keys, in order of first use. Node.js 20 has no `Map.groupBy`. */
-export function grouping<T, K>(items: readonly T[], keyOf: (item: T) => K): Map<K, T[]> {
-  const groups = new Map<K, T[]>();
-  for (const item of items) {
-    const group = groups.get(keyOf(item)) ?? [];
-    group.push(item);
-    groups.set(keyOf(item), group);
-  }
-  return groups;
-}

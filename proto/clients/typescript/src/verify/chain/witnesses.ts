@@ -238,7 +238,7 @@ function laterPart(chain: readonly Endorsement[], seat: Witness): Endorsement[] 
   const part: Endorsement[] = [];
   for (let next = byKey.get(toHex(seat.publicKey)); next; next = byKey.get(toHex(next.publicKey))) {
     const steps = [next];
-    for (let signer = toHex(next.signerKey); !trusted.has(signer); ) {
+    for (let signer = toHex(next.signerKey); !trusted.has(signer);) {
       const admission = byKey.get(signer);
       if (!admission || steps.length >= ENDORSEMENTS_MAX) return part;
       steps.unshift(admission);

@@ -80,7 +80,7 @@ function* publicTotals(claim: SeriesClaim, records: Records, gaps: Gap[]): Gener
     gaps.push(gap("public", claim));
     return;
   }
-  for (let timeUs = claim.fromUs; timeUs < claim.toUs; ) {
+  for (let timeUs = claim.fromUs; timeUs < claim.toUs;) {
     const hour = new Date(Number(timeUs / 1000n)).toISOString().slice(0, 13);
     const name = [hour.slice(0, 7), hour.slice(0, 10), hour].find((it) => values.has(prefix + it));
     need(name, "it lacks the public totals of a part of its period");
