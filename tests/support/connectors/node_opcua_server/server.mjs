@@ -3,7 +3,7 @@
 // v0 has no history, v1 one of two values, and the others one that lasts as long as this process.
 // Each tick is first appended to FOLDER/record as "tick milliseconds". SIGUSR2 ends the ticks.
 import fs from "node:fs";
-import opcua from "node-opcua";
+import * as opcua from "node-opcua";
 
 const [port, folder, machines] = process.argv.slice(2);
 const record = `${folder}/record`;
