@@ -31,7 +31,7 @@ def aedes_program(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def aedes(aedes_program: Path, tmp_path: Path) -> Iterator[Broker]:
-    """A running aedes. It speaks only MQTT 3.1.1."""
+    """A running aedes. The tests speak MQTT 3.1.1 to it."""
     broker = Broker(tmp_path)
     broker.command = ["node", str(aedes_program), str(broker.port)]
     with broker:

@@ -119,7 +119,8 @@ class Plc:
         """Sets a value. Its source time is that many seconds after START."""
         at = START + timedelta(seconds=value if second is None else second)
         code = ua.StatusCode(getattr(ua.StatusCodes, status))
-        self.run(node.write_value(ua.DataValue(value, code, at)))
+        variant = value if isinstance(value, ua.Variant) else ua.Variant.from_python(value)
+        self.run(node.write_value(ua.DataValue(variant, code, at)))
 
     def until_historized(self, node, value) -> None:
         def newest():

@@ -26,7 +26,11 @@ def at(second: float) -> int:
 def value(second: float, status: str = "Good", *, flags: int = 0, number=None) -> ua.DataValue:
     """Returns a value that is by default equal to its second."""
     code = ua.StatusCode(getattr(ua.StatusCodes, status) | flags)
-    return ua.DataValue(float(second) if number is None else number, code, datetime_of(at(second)))
+    return ua.DataValue(
+        ua.Variant.from_python(float(second) if number is None else number),
+        code,
+        datetime_of(at(second)),
+    )
 
 
 class Server:

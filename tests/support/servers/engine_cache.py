@@ -17,8 +17,8 @@ PYSPARK = "pyspark==4.1.4"
 SPARK_JARS = (
     "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0",
     "org.apache.iceberg:iceberg-aws-bundle:1.12.0",
-    "org.xerial:sqlite-jdbc:3.50.3.0",
-    "org.postgresql:postgresql:42.7.8",
+    "org.xerial:sqlite-jdbc:3.55.0.0",
+    "org.postgresql:postgresql:42.7.15",
 )
 COPY_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
 INSTALL_TIMEOUT_S = 1800

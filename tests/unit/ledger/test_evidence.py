@@ -156,7 +156,7 @@ def test_liars_are_named_and_a_node_that_only_extended_its_branch_never_is(data:
     are tried with the tree of either branch: exactly the keys that signed both branches above the
     fork, at whatever sizes, are convicted.
     """
-    fork = data.draw(st.integers(0, 12), "fork")
+    fork = data.draw(st.integers(0, 12), label="fork")
     trees = [MemoryHistory.of(branch(fork, name, 16)) for name in (b"one", b"two")]
     heads = data.draw(
         st.dictionaries(

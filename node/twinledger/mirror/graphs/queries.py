@@ -163,7 +163,8 @@ def cycles(view: View, twin_id: str | None = None, scope: Scope = _EVERYTHING) -
 
 def _cycles_from(network: _Network, first: str, tangle: set[str]) -> Iterator[tuple[str, ...]]:
     backwards = network.subgraph(tangle).reverse(copy=False)
-    towards_first = dict(nx.bfs_predecessors(backwards, first, sort_neighbors=sorted))
+    edges = nx.bfs_edges(backwards, first, sort_neighbors=sorted)
+    towards_first = {far: near for near, far in edges}
     for second in sorted(tangle.intersection(network[first])):
         cycle = [first, second]
         while cycle[-1] != first:

@@ -387,7 +387,9 @@ def test_a_unit_that_changes_while_it_runs_is_noticed(
         if not is_announced:
             until(lambda: read_gaps(tmp_path / "outbox.sqlite"))
         status = ua.StatusCode(0x4000 * is_announced)
-        plc.run(heat.write_value(ua.DataValue(20.0, status, datetime.now(UTC))))
+        plc.run(
+            heat.write_value(ua.DataValue(ua.Variant.from_python(20.0), status, datetime.now(UTC)))
+        )
         until_settled(config, 2)
         with closing(HTTPConnection(metrics, timeout=60)) as connection:
             connection.request("GET", "/metrics")

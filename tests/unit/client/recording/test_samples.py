@@ -87,7 +87,7 @@ def test_columns_of_other_libraries_become_plain_values(times, values) -> None:
         (EIGHT_US // 10**6, 1.0, Code.BAD_REQUEST),
         (float(EIGHT_US), 1.0, Code.BAD_REQUEST),
         (EIGHT_US * 1_000, 1.0, Code.BAD_SAMPLE_TIME),
-        (np.datetime64("NaT"), 1.0, Code.BAD_SAMPLE_TIME),
+        (np.datetime64("NaT", "us"), 1.0, Code.BAD_SAMPLE_TIME),
         (EIGHT.replace(tzinfo=None), 1.0, Code.BAD_VALUE),
     ],
 )

@@ -119,7 +119,10 @@ def test_one_time_far_in_the_future_does_not_block_later_histories(recorder):
 
 def test_a_value_without_a_source_time_gets_the_servers_or_that_of_its_arrival():
     recorder = Recorder()
-    recorder.receive(ua.DataValue(1.0, ServerTimestamp=datetime_of(at(5))), ua.DataValue(2.0))
+    recorder.receive(
+        ua.DataValue(ua.Variant.from_python(1.0), ServerTimestamp=datetime_of(at(5))),
+        ua.DataValue(ua.Variant.from_python(2.0)),
+    )
     assert [each.time for each in recorder.readings] == [at(5), at(999)]
     assert [each.code for each in recorder.problems.open] == [Code.SOURCE_TIME_DOUBTFUL]
 
@@ -284,7 +287,9 @@ def test_a_bad_value_with_an_old_time_does_not_hide_an_outage(recorder):
 def test_without_source_times_an_unchanged_value_is_not_recorded_again():
     recorder = Recorder()
     for second, number in enumerate([1.0, 1.0, 1.0, 2.0, 2.0]):
-        recorder.receive(ua.DataValue(number, ServerTimestamp=datetime_of(at(second))))
+        recorder.receive(
+            ua.DataValue(ua.Variant.from_python(number), ServerTimestamp=datetime_of(at(second)))
+        )
         recorder.restart()
     assert recorder.values() == [1, 2]
 

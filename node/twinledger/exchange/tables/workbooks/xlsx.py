@@ -260,7 +260,7 @@ class XlsxCells:
         with self._damage_reported():
             if sheet not in self._loaded:
                 self._loaded.clear()  # one sheet at a time is in memory
-                self._loaded[sheet] = book.get_sheet_by_name(sheet)
+                self._loaded[sheet] = book.get_sheet_by_name(sheet, load_merged_cells=False)
             if (cells := self._loaded[sheet]).start is not None:
                 margin: list[object] = [""] * cells.start[1]
                 rows = ([*margin, *each] for each in chain(cells.iter_rows(), repeat(())))
