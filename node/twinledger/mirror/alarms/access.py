@@ -12,14 +12,13 @@ from typing import Final
 
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.episodes.alarm_rows import Alarm
-from twinledger.mirror.episodes.losses import EXPIRED, hidden_overhangs
+from twinledger.mirror.episodes.losses import hidden_overhangs, possibly_used
 from twinledger.mirror.episodes.sources import Inputs, Source, inputs_of
 from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.private.collections import is_holder
 
 IS_GUARDED: Final = """(rule, rule_version) IN (
     SELECT rule, version FROM rule_inputs WHERE substr(path, 1, 8) = 'related/'
@@ -80,22 +79,16 @@ def unreadable(view: View, source: Source, head: Head) -> list[tuple[int, int, s
     return periods
 
 
-def _withheld(view: View, source: Source, head: Head) -> list[tuple[int, int, str]]:
-    """Returns the lost periods whose samples the mirror may have used.
-
-    A carrier's mirror never had the other legs, so a total over two of its own tells nothing.
-    """
-    lake, hidden = view.lake_access, source.bound.hidden if source.bound else []
-    has_more = lake is None or any(is_holder(it.readers, lake.member) for it in hidden)
-    return [it for it in unreadable(view, source, head) if has_more or it[2] == EXPIRED]
-
-
 def sees_private(view: View, row: Alarm, head: Head) -> bool:
     """Returns whether the reader may know of a row of the private tables, which have a head."""
     if row.height > view.newest_height or not reads_event(view, row):
         return False
     inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
-    lost = (period for source in inputs.sources for period in _withheld(view, source, head))
+    lost = (
+        period
+        for it in inputs.sources
+        for period in possibly_used(view, it.bound, unreadable(view, it, head))
+    )
     return (
         reads_inputs(view, row.twin_id, inputs)
         and any(it.bound for it in inputs.sources)

@@ -4,7 +4,7 @@ A binding can have samples after its end: a hand-over that states an earlier tim
 so does a fast clock. That time is its *overhang*. The next binding has its own samples there too.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -13,7 +13,7 @@ from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.series.gaps import GapKind, omission_gap
 from twinledger.twins.private.bindings import SeriesBinding
-from twinledger.twins.private.collections import find_collection, first_kept_day
+from twinledger.twins.private.collections import find_collection, first_kept_day, is_holder
 from twinledger.twins.private.keys import ALL_HOURS
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
@@ -42,6 +42,18 @@ def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
                 yield it.from_us, it.to_us, _why_hidden(it)
         elif to_us := _end_of_expired_us(view, it, it.from_us, it.reach_us):
             yield it.from_us, to_us, EXPIRED
+
+
+def possibly_used(
+    view: View, series: Bound | None, periods: Iterable[tuple[int, int, str]]
+) -> list[tuple[int, int, str]]:
+    """Returns those of a series' lost periods whose samples the mirror may have used.
+
+    A carrier's mirror never had the other legs, so a total over two of its own tells nothing.
+    """
+    lake, hidden = view.lake_access, series.hidden if series else []
+    has_more = lake is None or any(is_holder(it.readers, lake.member) for it in hidden)
+    return [it for it in periods if has_more or it[2] == EXPIRED]
 
 
 def lost_overhangs(view: View, series: Bound) -> Iterator[Overhang]:

@@ -7,6 +7,7 @@ from sqlalchemy import Connection, delete, insert, select, true, update
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
+from twinledger.mirror.episodes.losses import possibly_used
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import block_time_us, inputs_of
 from twinledger.mirror.episodes.stores import Head
@@ -16,8 +17,14 @@ from twinledger.mirror.reading.view import View
 STRETCHES: Final = (episode_schema.pieces, episode_schema.episodes)
 
 
-def erase(track: Track, from_us: int, to_us: int, store: Connection) -> list[Alarm]:
-    """Deletes all that rests on the private samples of a period, and returns the alarms."""
+def erase(
+    track: Track, from_us: int, to_us: int, store: Connection, *, is_overhang: bool = False
+) -> list[Alarm]:
+    """Deletes all that rests on the private samples of a period.
+
+    Returns:
+        The deleted alarms that other samples may still bear out, in whole or in part.
+    """
     pieces, episodes = STRETCHES
     key = {"twin_id": track.twin_id, "rule": track.rule}
     rests = (
@@ -31,15 +38,16 @@ def erase(track: Track, from_us: int, to_us: int, store: Connection) -> list[Ala
             store.execute(delete(table).filter_by(**key, as_recorded=as_recorded).where(within))
         track.outdate(start_us, end_us or END_US)
     track.prefixes.clear()
-    return _erase_alarms(store, key, [(from_us, to_us)])
+    gone = _erase_alarms(store, key, [(from_us, to_us)])
+    return [it for it in gone if is_overhang or _has_rest(it, [(from_us, to_us)])]
 
 
 def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
     """Deletes those alarms of replaced versions that rest on samples which the mirror has lost.
 
     Returns:
-        Those that went with an overhang which was lost after `head`. They may have rested on the
-        next binding's samples alone.
+        Those that other samples may still bear out. An overhang takes its alarms only once, when
+        it is lost after `head`, since those of the next binding return there.
     """
     doubtful: list[Alarm] = []
     # A step reads the clock after it has opened its view, so a head can be ahead of its last check.
@@ -51,12 +59,20 @@ def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
         inputs = inputs_of(view, condition_of(view, rule, version), twin_id)
         if inputs.doubt_us == END_US:  # it has too many sources to list them
             store.execute(delete(episode_schema.alarms).filter_by(**key))
-        if lost := [it[:2] for source in inputs.sources for it in source.lost]:
-            _erase_alarms(store, key, lost)
+        used = (possibly_used(view, it.bound, it.lost) for it in inputs.sources)
+        if lost := [it[:2] for each in used for it in each]:
+            doubtful += (it for it in _erase_alarms(store, key, lost) if _has_rest(it, lost))
         for it in (each for source in inputs.sources for each in source.overhangs):
             if it.is_after(head.height, checked_us):
                 doubtful += _erase_alarms(store, key, [it[:2]], it.height or END_US)
     return doubtful
+
+
+def _has_rest(alarm: Alarm, lost: list[tuple[int, int]]) -> bool:
+    """A total with a lost period in its middle would return as it was, and is shown to nobody."""
+    if alarm.kind == Kind.TOTAL and any(alarm.basis_us < a and b < alarm.reach_us for a, b in lost):
+        return False
+    return not any(a <= alarm.basis_us and alarm.reach_us <= b for a, b in lost)
 
 
 def _erase_alarms(

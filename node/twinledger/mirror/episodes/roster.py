@@ -210,6 +210,8 @@ class Roster:
         if term is None or (track.terms_digest != past and not terms.is_replaying(view)):
             earlier = [it for it in every if term is None or it.since < term.since]
             if (first := self._first(view, *names, earlier)) or term is None:
+                if self.is_private:  # a new track knows of no loss, and the alarms outlast this one
+                    self._renew(view, track, inputs_of_track(view, track))
                 self._begin(view, first, every, height, track)
                 return
             track.terms_digest = past
@@ -329,13 +331,14 @@ class Roster:
             # Once a later term seals it, no timer wakes it for what was due before its end.
             track.outdate(min(old["end_us"], new["end_us"], track.wake_us), END_US)
         was_lost, is_lost = ({*map(tuple, it.get("lost", ()))} for it in (old, new))
+        if self.is_private and _KNOWS_OVERHANGS not in old:
+            was_lost -= is_lost  # such a store may have kept alarms of any loss
         for from_us, to_us, _, column in was_lost ^ is_lost if old else ():
             track.outdate(from_us, to_us, column)
-            erase = partial(revisions.erase, track, from_us, to_us)
-            if any(it[:2] == (from_us, to_us) for each in inputs.sources for it in each.overhangs):
-                self._erase_and_restore(erase)
-            elif any(it[:2] == (from_us, to_us) for it in is_lost):
-                self.writes.append(erase)
+            if any(it[:2] == (from_us, to_us) for it in is_lost):
+                overhangs = (it[:2] for each in inputs.sources for it in each.overhangs)
+                erase = partial(revisions.erase, is_overhang=(from_us, to_us) in overhangs)
+                self._erase_and_restore(partial(erase, track, from_us, to_us))
         track.sources = json.dumps(new, separators=(",", ":"))
         self.touch(track)
 

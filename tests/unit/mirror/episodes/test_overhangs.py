@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY
 from tests.support.execution.legs import FOLLOWING
+from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import ask, at
 from tests.support.mirror.lake import KeptLake
 from tests.support.mirror.private_legs import Carried
@@ -14,7 +15,7 @@ from twinledger.client import Permission
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms import exposure, queries
-from twinledger.mirror.episodes import roster, sources
+from twinledger.mirror.episodes import keeper, roster, sources
 from twinledger.mirror.lake.checking import check_lake
 
 pytestmark = pytest.mark.slow
@@ -213,3 +214,63 @@ def test_tables_that_know_of_no_overhang_lose_the_alarms_of_expired_ones(
             assert is_stored(it)
         it.restart()
         assert not is_stored(it)
+
+
+def test_an_erasure_takes_the_newest_versions_alarms_of_a_twin_that_is_checked_late(
+    tmp_path, monkeypatch
+):
+    twins = "box", "bag"
+    with closing(Carried(tmp_path, UTILITY)) as it:
+        it.run(op.create_twin("bag", model=MODEL))
+        it.slot("heat", "bag")
+        it.append(time_us=at(now(it) + 30))
+        it.settle()
+        start = now(it)
+        for version, limit, first, peak in ((2, "8", 2, 20.0), (3, "50", 6, PEAK)):
+            it.adopt(BRIEF.replace("8", limit), version)
+            for twin in twins:
+                minutes = range(start + first, start + first + 4)
+                it.send(zip(minutes, (peak, peak, peak, 4.0), strict=True), twin_id=twin)
+            it.settle()
+        assert len(it.stored("SELECT * FROM episode_alarms")) == 4
+        monkeypatch.setattr(keeper, "STEP_S", 0)  # one twin in each step
+        it.run(*(op.erase_series(twin, ["heat"]) for twin in twins))
+        assert not is_stored(it)
+        assert it.alarms() == []
+
+
+@pytest.mark.parametrize("series", ["heat", "load"])
+def test_a_replaced_versions_alarm_across_the_end_of_an_expired_period_keeps_its_rest(
+    tmp_path, series
+):
+    with closing(Carried(tmp_path, UTILITY, keep_days=5)) as it:
+        it.adopt(BRIEF, 2)
+        start = now(it)
+        it.log([(start - 5, 4.0), (start - 1, PEAK)])
+        it.run(op.bind_series("box", ["heat"], FOLLOWING, replaces=True))
+        it.append(time_us=at(start + 60))
+        it.log([(start + 2, 20.0), (start + 20, 30.0), (start + 50, 4.0)])
+        replace_rule(it, series)
+        assert it.seen(UTILITY) == [(start - 1, PEAK)]
+        it.append(time_us=at(now(it) + 7 * DAY))
+        assert not is_stored(it)
+        assert it.seen(UTILITY) == [(start + 2, 30.0)]
+
+
+def test_a_carrier_keeps_a_replaced_versions_total_over_two_of_its_own_legs(tmp_path):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        it.adopt("when telemetry.heat > 8 for 30m in total then raise warm(telemetry.heat)", 2)
+        let_maker_read(it)
+        for _ in range(2):
+            start = now(it)
+            it.append(time_us=at(start + 10))
+            it.hand("maker", start + 10)
+            it.append(time_us=at(start + 100))
+            it.log([(start + 30, 9.0), (start + 50, 4.0)])
+            it.hand("utility", start + 100)
+        (total,) = it.alarms()
+        assert total.held_us == 40 * MINUTE_US
+        replace_rule(it, "heat")
+        it.append(time_us=at(now(it) + 2 * DAY))
+        it.settle()
+        assert [each.alarm_id for each in it.alarms()] == [total.alarm_id]
