@@ -26,7 +26,7 @@ from twinledger.connectors.private_table import (
 )
 from twinledger.connectors.problems import Problem
 from twinledger.connectors.readings import Kind, Row
-from twinledger.files import durable, platform
+from twinledger.files import durable, paths, platform
 from twinledger.files.migration import Format
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import Code, LedgerError
@@ -229,7 +229,7 @@ class Store:
             stack.callback(os.close, lock)
             if not platform.try_lock(lock):
                 raise LedgerError(Code.OUTBOX_IN_USE, str(path))
-            if not path.exists():
+            if not paths.exists(path):
                 durable.create(path.resolve(), b"", platform.PRIVATE)
             if platform.is_windows():
                 _protect_log(path.resolve())
@@ -567,7 +567,7 @@ class Store:
 def _visiting(path: Path) -> Iterator[sqlite3.Connection]:
     """Opens the file of an outbox that may be running in another process."""
     with _typed_errors(path):
-        if not path.is_file():
+        if not paths.is_file(path):
             raise LedgerError(Code.OUTBOX_INVALID, f"there is no file {path}")
         with closing(_connect(path)) as database:
             if not FORMAT.is_usable(_read_version(database, path)):

@@ -1,8 +1,8 @@
 """Tells whether a file is there, and raises OSError if the disk does not tell.
 
-From Python 3.14 on, ``Path.exists`` and its siblings answer False for every error. A node that took
-an unreadable file for an absent one would start afresh over its own data, so whatever looks at a
-node's data or keys asks here.
+``Path.exists`` and its siblings answer False for every error. A node that took an unreadable file
+for an absent one would start afresh over its own data, a mirror would confirm an erasure, and an
+import would leave the file out. So whatever looks at stored data, keys or input asks here.
 """
 
 import stat

@@ -10,6 +10,7 @@ from pathlib import Path, PureWindowsPath
 from typing import Final
 
 from twinledger.files import durable
+from twinledger.files.paths import is_file
 from twinledger.ledger.errors import Code, LedgerError
 
 _TOOL_FOLDERS: Final = frozenset({"node_modules", "site-packages", "__pycache__", "__MACOSX"})
@@ -113,7 +114,14 @@ def _model_files(top: Path) -> list[Path]:
     for folder, below, names in os.walk(top):
         below[:] = [name for name in below if not is_of_a_tool(name)]
         files += [Path(folder, name) for name in names if is_model_file(name)]
-    return sorted(each for each in files if each.is_file())
+    return sorted(filter(_may_be_a_file, files))
+
+
+def _may_be_a_file(path: Path) -> bool:
+    try:
+        return is_file(path)
+    except OSError:
+        return True  # reading it names the error
 
 
 def read_file(path: Path, code: Code) -> bytes:

@@ -228,7 +228,7 @@ def iso_times(texts: list[str]) -> tuple[dict[str, int], bool] | None:
     try:
         spans: Any = map(sub, map(datetime.fromisoformat, texts), repeat(epoch))
         times = dict(zip(texts, map(floordiv, spans, repeat(MICROSECOND)), strict=True))
-    except ValueError, TypeError:  # such as 24:00, or times with and without an offset
+    except ValueError, TypeError:  # such as 25:00, or times with and without an offset
         return None
     is_in_calendar = min(times.values()) in CALENDAR_US and max(times.values()) in CALENDAR_US
     return (times, has_zone) if is_in_calendar else None

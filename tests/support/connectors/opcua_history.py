@@ -26,11 +26,9 @@ def at(second: float) -> int:
 def value(second: float, status: str = "Good", *, flags: int = 0, number=None) -> ua.DataValue:
     """Returns a value that is by default equal to its second."""
     code = ua.StatusCode(getattr(ua.StatusCodes, status) | flags)
-    return ua.DataValue(
-        ua.Variant.from_python(float(second) if number is None else number),
-        code,
-        datetime_of(at(second)),
-    )
+    number = float(second) if number is None else number
+    variant = number if isinstance(number, ua.Variant) else ua.Variant.from_python(number)
+    return ua.DataValue(variant, code, datetime_of(at(second)))
 
 
 class Server:

@@ -25,8 +25,10 @@ def test_an_error_of_the_disk_is_raised(tmp_path: Path, question) -> None:
         question(tmp_path / ("x" * 300))
 
 
-@pytest.mark.parametrize("part", ["storage", "credentials", "maintenance", "node"])
-def test_nothing_that_looks_at_a_nodes_data_or_keys_asks_pathlib(part: str) -> None:
+@pytest.mark.parametrize(
+    "part", ["storage", "credentials", "maintenance", "node", "mirror/lake", "mirror/iceberg"]
+)
+def test_nothing_that_looks_at_stored_data_or_keys_asks_pathlib(part: str) -> None:
     asking = re.compile(r"\.(exists|is_dir|is_file)\(\)")
     files = sorted((SOURCES / part).rglob("*.py"))
     assert files

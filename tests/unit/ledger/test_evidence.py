@@ -163,7 +163,7 @@ def test_liars_are_named_and_a_node_that_only_extended_its_branch_never_is(data:
             st.sampled_from(["a/1", "b/1", "c/1", "d/1"]),
             st.lists(st.tuples(st.sampled_from([0, 1]), st.integers(1, 16)), max_size=6),
         ),
-        "heads that each witness signed: branch and size",
+        label="heads that each witness signed: branch and size",
     )
     for name, signed in heads.items():
         public_key = witness_key(name).public_key

@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from twinledger.connectors.opcua.settings import ServerSection
+from twinledger.files import paths
 from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -43,8 +44,8 @@ def own_credentials(server: ServerSection) -> Credentials:
     Raises:
         LedgerError: CONFIG_INVALID.
     """
-    if not server.certificate.exists():
-        if not server.key.exists():
+    if not paths.exists(server.certificate):
+        if not paths.exists(server.key):
             content = rsa.generate_private_key(65537, 2048).private_bytes(
                 serialization.Encoding.PEM,
                 serialization.PrivateFormat.PKCS8,

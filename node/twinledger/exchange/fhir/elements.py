@@ -24,7 +24,8 @@ ELEMENTS: Final = {kind: frozenset((_COMMON + own).split()) for kind, own in _OW
 
 DAY: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _INSTANT: Final = re.compile(
-    rf"({DAY.pattern}T[0-9]{{2}}:[0-9]{{2}}):([0-5][0-9]|60)(?:\.([0-9]+))?(Z|[+-][0-9]{{2}}:[0-9]{{2}})"
+    rf"({DAY.pattern}T(?!24)[0-9]{{2}}:[0-9]{{2}}):([0-5][0-9]|60)"
+    r"(?:\.([0-9]+))?(Z|[+-][0-9]{2}:[0-9]{2})"
 )
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 

@@ -46,6 +46,7 @@ from twinledger.exchange.tables.text.delimited import open_delimited
 from twinledger.exchange.tables.times.reader import TimeReader, Times
 from twinledger.exchange.tables.values import BAD_JSON
 from twinledger.exchange.tables.workbooks.sheets import Workbook
+from twinledger.files import paths
 from twinledger.files.user_files import errors_naming
 from twinledger.inputs.durations import keep_days
 from twinledger.inputs.values import BOOLEANS, json_value
@@ -75,11 +76,11 @@ def read_exported(path: Path, name: str, sheet: str | None = None) -> Iterator[R
         LedgerError: FILE_UNREADABLE, FILE_TOO_LARGE or FILE_AMBIGUOUS, also while they are read.
     """
     with errors_naming(Path(name), Code.FILE_UNREADABLE):
-        return _read_folder(path, name) if path.is_dir() else _read_workbook(path, name, sheet)
+        return _read_folder(path, name) if paths.is_dir(path) else _read_workbook(path, name, sheet)
 
 
 def _read_folder(path: Path, name: str) -> Iterator[Record] | None:
-    if not ((path / ABOUT).is_file() and (path / "twins.csv").is_file()):
+    if not (paths.is_file(path / ABOUT) and paths.is_file(path / "twins.csv")):
         return None
     with (path / ABOUT).open("rb") as file:
         raw = file.read(_DESCRIPTION_BYTES_MAX)
@@ -93,7 +94,7 @@ def _read_folder(path: Path, name: str) -> Iterator[Record] | None:
     def tables() -> Iterator[Table]:
         for file in (path / f"{each}.csv" for each in _TABLES):
             with errors_naming(file, Code.FILE_UNREADABLE):
-                if not file.is_file():
+                if not paths.is_file(file):
                     continue
                 table = open_delimited(file, str(Path(name, file.name)), _CSV)
             yield table

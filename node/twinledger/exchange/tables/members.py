@@ -20,6 +20,7 @@ from twinledger.exchange.tables.relevance import holds_data, is_description, is_
 from twinledger.exchange.tables.table import argument, listed, quoted
 from twinledger.exchange.tables.text.encodings import unicode_form
 from twinledger.exchange.tables.workbooks.sheets import has_sheet_of_data
+from twinledger.files import paths
 from twinledger.files.user_files import errors_naming, is_of_a_tool
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -53,7 +54,7 @@ class Members:
         self._left_out: dict[str, list[str]] = {}
         self._patterns = mapping.table
         with errors_naming(Path(name), Code.FILE_UNREADABLE):
-            files = self._in_folder(path) if path.is_dir() else self._unpacked(path, "", 0)
+            files = self._in_folder(path) if paths.is_dir(path) else self._unpacked(path, "", 0)
             self.tables = sorted(files, key=lambda each: each.name)
             self._choose()
 
@@ -97,7 +98,7 @@ class Members:
             below[:] = sorted(set(below) - skipped)
             for path in (Path(folder, each) for each in sorted([*names, *skipped])):
                 member = path.relative_to(top).as_posix()
-                if path.is_file():
+                if paths.is_file(path):
                     self._scratch.packed_bytes += path.stat().st_size
                     yield from self._unpacked(path, member, 0)
                 else:

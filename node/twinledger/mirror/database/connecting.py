@@ -17,6 +17,7 @@ from psycopg.conninfo import conninfo_to_dict
 from sqlalchemy import Connection, Executable, QueuePool, create_engine, event
 from sqlalchemy.exc import OperationalError
 
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.failures import file_error, typed_errors
 from twinledger.mirror.database.position import identify
@@ -177,7 +178,7 @@ class Database:
                 stack.callback(os.close, lock)
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 # Never open an existing one: closing it would drop the locks of our readers.
-                if not path.exists():
+                if not paths.exists(path):
                     for leftover in ("wal", "shm"):
                         Path(f"{path}-{leftover}").unlink(missing_ok=True)
                     path.touch(mode=0o600)

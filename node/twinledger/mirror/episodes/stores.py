@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, Engine, NullPool, create_engine
 
-from twinledger.files import durable
+from twinledger.files import durable, paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.bulk import all_rows
@@ -85,7 +85,7 @@ def private_store(view: View) -> Iterator[Connection | None]:
 @contextmanager
 def private_file(folder: Path | None) -> Iterator[Connection | None]:
     """Does the same for a mirror's folder."""
-    if folder is None or not (folder / FILE_NAME).exists():
+    if folder is None or not paths.exists(folder / FILE_NAME):
         yield None
         return
     with _transaction(folder / FILE_NAME, "BEGIN") as (connection, version):
@@ -96,7 +96,7 @@ def write_private(folder: Path, store: Callable[[Connection], None]) -> None:
     """Runs one transaction on the private tables of a mirror's folder, which it may create."""
     path = folder / FILE_NAME
     with lake_errors(path):
-        if not path.exists():
+        if not paths.exists(path):
             path.touch(mode=0o600)
     with _transaction(path, "BEGIN IMMEDIATE") as (connection, version):
         if not version:

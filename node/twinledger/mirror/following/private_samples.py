@@ -10,6 +10,7 @@ from typing import Any, Final, NoReturn
 from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled, transport_of
 from twinledger.client.internal.writing import sender_of
 from twinledger.consortium.members import load_consortium
+from twinledger.files import paths
 from twinledger.files.extras import missing_extra
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.ledger.names import member_of
@@ -80,7 +81,9 @@ class PrivateSamples:
         with self._database.reading(None) as connection:
             state = StoredState(connection)
             records = (Collection.decode(raw) for _, raw in state.scan(COLLECTIONS))
-            if self._lake.folder.exists() or any(is_holder(it.readers, member) for it in records):
+            if paths.exists(self._lake.folder) or any(
+                is_holder(it.readers, member) for it in records
+            ):
                 rate = load_consortium(state).limits.max_requests_per_s * _RATE_SHARE
         return rate, time.thread_time() - began_s
 

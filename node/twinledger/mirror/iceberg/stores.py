@@ -8,7 +8,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final, Protocol
 
-from twinledger.files import durable, platform
+from twinledger.files import durable, paths, platform
 from twinledger.files.extras import needing_extra
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -104,7 +104,7 @@ class Folder:
                 self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
                 platform.sync_directory(self._path.parent)
             for folder in (self._path / each for each in reversed(Path(name).parents[:-1])):
-                if not folder.exists():
+                if not paths.exists(folder):
                     folder.mkdir(mode=0o750)
                     platform.sync_directory(folder.parent)
             durable.replace(path, content, sole_writer=True)
@@ -117,7 +117,7 @@ class Folder:
                 if each.is_symlink():
                     detail = f"{each.path} is a link, behind which nothing could be erased"
                     raise LedgerError(Code.LAKE_UNAVAILABLE, detail)
-                if each.is_dir():
+                if paths.is_dir(Path(each)):
                     sizes |= self.sizes(f"{folder}/{each.name}")
                 else:
                     with suppress(FileNotFoundError):

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection
 
-from twinledger.files import durable
+from twinledger.files import durable, paths
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.bulk import all_rows
@@ -65,7 +65,7 @@ class Purge(NamedTuple):
 
     def save(self, folder: Path) -> None:
         """Stores it in the lake's folder, so that it is deleted and restored with the manifest."""
-        if folder.exists() and self != self.load(folder):
+        if paths.exists(folder) and self != self.load(folder):
             durable.replace(folder / _PURGE_FILE, json.dumps(self).encode())
 
     @classmethod
@@ -83,7 +83,7 @@ def erased_episodes(mirror_folder: Path, database: Connection) -> tuple[int, int
 
     Without that file it returns None. Its keeper makes it before it reads any sample.
     """
-    if not (path := mirror_folder / EPISODES_FILE).exists():
+    if not paths.exists(path := mirror_folder / EPISODES_FILE):
         return None
     address, query = f"{path.absolute().as_uri()}?mode=ro", "SELECT height, block_hash, time_us"
     heads = []

@@ -11,6 +11,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from twinledger.files import paths
 from twinledger.files.migration import Format, Migration, Progress
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
@@ -194,9 +195,9 @@ class Manifest:
         """Opens it. A reader gets one snapshot, which is empty if there is no lake yet."""
         self.folder = folder
         path = folder / FILE_NAME
-        if writes and not path.exists():
+        if writes and not paths.exists(path):
             path.touch(mode=0o600)
-        self._connection = _connect(path if path.exists() else ":memory:")
+        self._connection = _connect(path if paths.exists(path) else ":memory:")
         with ExitStack() as on_error:
             on_error.callback(self.close)
             self.run("PRAGMA journal_mode = WAL" if writes else "BEGIN")

@@ -9,7 +9,7 @@ import secrets
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from twinledger.files import durable
+from twinledger.files import durable, paths
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.mirror.lake.manifest import Head
@@ -65,7 +65,7 @@ def unframed(raw: bytes) -> Any:
 def mirror_name(mirror_folder: Path) -> str:
     """Returns the name under which a mirror confirms erasures. It outlasts a deleted lake."""
     path = mirror_folder / NAME_FILE
-    if not path.exists():
+    if not paths.exists(path):
         durable.replace(path, secrets.token_hex(8).encode())
     return path.read_text().strip()
 

@@ -10,7 +10,7 @@ from typing import Any, Concatenate, Final
 
 from twinledger.client import Ledger
 from twinledger.consortium.members import load_consortium
-from twinledger.files import platform
+from twinledger.files import paths, platform
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
@@ -132,7 +132,7 @@ class Mirror:
                 folder = self.follower.lake.folder.parent
                 lake = LakeAccess(self.member, opening, not missing_library(), folder)
                 view = View.open(connection, identity, self.now_us(), lake)
-                if view.has_private_series and self.follower.lake.folder.exists():
+                if view.has_private_series and paths.exists(self.follower.lake.folder):
                     hidden_parameters.hide(connection)  # they may come from an earlier answer
                 return query(view if height is None else view.at(height), *args, **kwargs)
 

@@ -151,6 +151,7 @@ def nested(depth):
         (observation(effectiveInstant=EIGHT), "several effective"),
         (observation(effectiveDateTime="2026-03-01T08:00:00"), "+01:00"),
         (observation(effectiveDateTime="2026-02-30"), "not valid"),
+        (observation(effectiveDateTime="2026-02-03T24:00:30Z"), "not valid"),
         (observation(context={"reference": "Encounter/1"}), "R4 lacks"),
         (observation(extension=nested(200)), "nested"),
         (patient("a/b"), "id is not valid"),

@@ -29,7 +29,7 @@ _ROUNDING_MAX: Final = 512
 """The greatest distance between an integer of 64 bits and the nearest double."""
 _INSTANT: Final = re.compile(
     r"(?P<day>\d{4}-\d\d-\d\d)"
-    r"(?:[T ](?P<clock>\d\d:\d\d)(?::(?P<second>[0-5]\d|60)(?:[.,](?P<fraction>\d+))?)?"
+    r"(?:[T ](?P<clock>(?!24)\d\d:\d\d)(?::(?P<second>[0-5]\d|60)(?:[.,](?P<fraction>\d+))?)?"
     r" ?(?:Z|UTC|(?P<offset>[+-]\d\d(?::?\d\d)?))?)?",
     re.ASCII | re.IGNORECASE,
 )

@@ -5,6 +5,7 @@ from collections import defaultdict
 from contextlib import AbstractContextManager, closing
 from typing import Final, NamedTuple
 
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import MemberName
@@ -48,7 +49,7 @@ class PrivateExport:
     def is_urgent(self) -> bool:
         """Returns whether an erasure or an expiry waits for the tables."""
         with lake_errors(self._folder), closing(Manifest(self._folder)) as manifest:
-            return self._folder.exists() and self._purge(manifest) != Purge.load(self._folder)
+            return paths.exists(self._folder) and self._purge(manifest) != Purge.load(self._folder)
 
     def _purge(self, manifest: Manifest) -> Purge:
         return Purge(erasure_mark(manifest), (self._site.clock_us() // DAY_US + 1) * DAY_US - 1)
@@ -59,7 +60,9 @@ class PrivateExport:
             self._require_erased(rows, draft)
             plan, done = self._plan(rows, draft), Purge.load(self._folder)
             has_expired = rows.first_days(done.time_us) != plan.first_days
-            erases = done.mark != plan.purge.mark and (self._folder.exists() or bool(plan.stale))
+            erases = done.mark != plan.purge.mark and (
+                paths.exists(self._folder) or bool(plan.stale)
+            )
             if erases:
                 done._replace(mark="").save(self._folder)
         height, end_s = draft.state.private_height, time.monotonic() + TURN_SECONDS
@@ -100,7 +103,7 @@ class PrivateExport:
     def _is_holder(self, rows: PrivateRows) -> bool:
         records = StoredState(rows.connection).scan(COLLECTIONS)
         readers = (Collection.decode(raw).readers for _, raw in records)
-        return self._folder.exists() or any(is_holder(each, self._member) for each in readers)
+        return paths.exists(self._folder) or any(is_holder(each, self._member) for each in readers)
 
     def _require_erased(self, rows: PrivateRows, draft: Draft) -> None:
         """Waits at the start, or a mirror from a backup would export what was erased since."""

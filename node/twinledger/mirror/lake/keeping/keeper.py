@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from twinledger.files import platform
+from twinledger.files import paths, platform
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
@@ -172,7 +172,7 @@ class Keeper:
     def _erased(self, height: int, time_us: int) -> tuple[int, int]:
         """Returns how far the Iceberg tables, if there are any, have followed the own files."""
         folder = self.work.store.folder
-        if not (folder.parent / LINK_FILE).exists():
+        if not paths.exists(folder.parent / LINK_FILE):
             with self.work.database.reading(None) as connection:
                 if read_state(connection) is None:
                     return height, time_us

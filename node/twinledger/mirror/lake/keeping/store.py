@@ -15,7 +15,7 @@ from typing import Any, Final
 import pyarrow as pa
 from pyarrow import parquet
 
-from twinledger.files import durable, platform
+from twinledger.files import durable, paths, platform
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.lake import statements
 from twinledger.mirror.lake.engine import Engine
@@ -62,7 +62,7 @@ class Store:
             if not self._is_listed(path):
                 self._dropped.add(path)
         for file in map(File._make, self.manifest.stream("SELECT * FROM files")):
-            if not (folder / file.name).exists():  # as in a copy of a running mirror's folder
+            if not paths.exists(folder / file.name):  # as in a copy of a running mirror's folder
                 self.to_retake.add(file.at)
         self._ids = count(last + 1)
 
@@ -112,7 +112,7 @@ class Store:
 
     def _create(self, name: str) -> Path:
         path = self.folder / name
-        if not path.parent.exists():
+        if not paths.exists(path.parent):
             path.parent.mkdir(mode=0o700)
             platform.sync_directory(self.folder)
         self._created.add(path)
