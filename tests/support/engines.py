@@ -340,6 +340,7 @@ def _spark(
             **dict.fromkeys(("SPARK_LOCAL_IP", "SPARK_LOCAL_HOSTNAME"), HOST),
             **dict.fromkeys(("PYSPARK_PYTHON", "PYSPARK_DRIVER_PYTHON"), sys.executable),
             "AWS_EC2_METADATA_DISABLED": "true",
+            "JAVA_HOME": str(engine_cache.spark_java_home()),
         }
         command = [f"{home}/bin/spark-submit", *arguments]
         with subprocess.Popen(

@@ -14,6 +14,8 @@ import pytest
 KAFKA_JARS = ("org.apache.kafka:kafka_2.13:4.4.0", "org.slf4j:slf4j-simple:1.7.36")
 SEAWEEDFS = "seaweedfs==4.18"
 PYSPARK = "pyspark==4.1.4"
+SPARK_JAVA = "openjdk=21"
+"""Iceberg has no runtime for a Spark after 4.1, and that one fails on Java 25."""
 SPARK_JARS = (
     "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0",
     "org.apache.iceberg:iceberg-aws-bundle:1.12.0",
@@ -24,7 +26,7 @@ COPY_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-depende
 INSTALL_TIMEOUT_S = 1800
 
 REMEDIES = {
-    "java": "sudo apt-get install default-jre-headless (17 or 21)",
+    "java": "sudo apt-get install default-jre-headless",
     "mvn": "sudo apt-get install maven",
     "micromamba": "see https://mamba.readthedocs.io",
 }
@@ -42,12 +44,20 @@ def kafka_jars() -> Path:
 
 def weed_program() -> Path:
     """Returns SeaweedFS's program."""
+    return _from_conda_forge("seaweedfs", SEAWEEDFS) / "bin/weed"
 
+
+def spark_java_home() -> Path:
+    """Returns the folder of a Java that Spark runs on."""
+    return _from_conda_forge("java", SPARK_JAVA) / "lib/jvm"
+
+
+def _from_conda_forge(name: str, package: str) -> Path:
     def install(folder: Path) -> None:
         options = ("--yes", "--quiet", "--override-channels", "--channel=conda-forge")
-        run(_find_program("micromamba"), "create", *options, f"--prefix={folder}/conda", SEAWEEDFS)
+        run(_find_program("micromamba"), "create", *options, f"--prefix={folder}/conda", package)
 
-    return _installed("seaweedfs", (SEAWEEDFS,), install) / "conda/bin/weed"
+    return _installed(name, (package,), install) / "conda"
 
 
 def spark_home() -> Path:
@@ -60,7 +70,7 @@ def spark_home() -> Path:
         run(sys.executable, "-m", "pip", "install", *options, PYSPARK)
         _copy_jars(folder / "pyspark", SPARK_JARS, "-DexcludeTransitive")
 
-    _find_program("java")
+    spark_java_home()
     return _installed("spark", (PYSPARK, *SPARK_JARS), install) / "pyspark"
 
 
