@@ -228,7 +228,7 @@ async def test_the_wait_for_the_own_key_makes_no_stream_late(monkeypatch):
         return await asyncio.sleep(0, request)
 
     def sign_slowly():
-        monkeypatch.setattr(loop, "time", lambda now=loop.time: now() + 120)
+        monkeypatch.setattr(loop, "time", lambda now=loop.time: now() + 30)
         return Mock(write=AsyncMock(), read=echo)
 
-    assert await read_stream.ReadStream("node").read(request, 60, Mock(), sign_slowly) == request
+    assert await read_stream.ReadStream("node").read(request, 25, Mock(), sign_slowly) == request

@@ -65,6 +65,10 @@ def loop_in_thread() -> Iterator[Callable]:
         loop.close()
 
 
+def variant_of(value) -> ua.Variant:
+    return value if isinstance(value, ua.Variant) else ua.Variant.from_python(value)
+
+
 class Plc:
     """A server with and without security, whose endpoints name a port that nobody listens on."""
 
@@ -101,15 +105,17 @@ class Plc:
         """Returns a new object, and its name."""
         name = f"pump-{next(_NUMBERS)}"
         node = ua.NodeId(name, self.index), ua.QualifiedName(name, self.index)
-        return self.run(self.server.nodes.objects.add_object(*node)), name
+        return self.run(self.server.nodes.objects.add_object_with_id(*node)), name
 
     def variable(self, parent, name, value=0.0, *, history=0, unit: ua.EUInformation | None = None):
         """Adds a variable. It keeps `history` values."""
         node_id = ua.NodeId(f"{parent.nodeid.Identifier}.{name}", self.index)
-        node = self.run(parent.add_variable(node_id, ua.QualifiedName(name, self.index), value))
+        browse_name = ua.QualifiedName(name, self.index)
+        node = self.run(parent.add_variable_with_id(node_id, browse_name, variant_of(value)))
         self.set(node, value, second=0)
         if unit:
-            self.run(node.add_property(ua.NodeId(0, self.index), "0:EngineeringUnits", unit))
+            names = ua.NodeId(0, self.index), ua.QualifiedName("EngineeringUnits", 0)
+            self.run(node.add_property_with_id(*names, variant_of(unit)))
         if history:
             self.run(self.server.historize_node_data_change(node, period=None, count=history))
             self.until_historized(node, value)
@@ -119,8 +125,10 @@ class Plc:
         """Sets a value. Its source time is that many seconds after START."""
         at = START + timedelta(seconds=value if second is None else second)
         code = ua.StatusCode(getattr(ua.StatusCodes, status))
-        variant = value if isinstance(value, ua.Variant) else ua.Variant.from_python(value)
-        self.run(node.write_value(ua.DataValue(variant, code, at)))
+        self.write(node, ua.DataValue(variant_of(value), code, at))
+
+    def write(self, node, data: ua.DataValue) -> None:
+        self.run(node.write_attribute(ua.AttributeIds.Value, data))
 
     def until_historized(self, node, value) -> None:
         def newest():

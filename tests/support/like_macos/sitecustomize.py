@@ -126,3 +126,4 @@ def name_it_macos():
 
 take_linux_away()
 name_it_macos()
+os.process_cpu_count = os.cpu_count  # as `os` defines it where there is no sched_getaffinity

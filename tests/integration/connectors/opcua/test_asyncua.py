@@ -75,7 +75,7 @@ def test_a_proposal_runs_as_it_is_and_records_every_usable_type(site, plc, tmp_p
     plc.variable(machine, "range", ua.Range(0, 1))
     plc.variable(machine, "spectrum", [0.1] * 500)
     inner = plc.run(machine.add_object(plc.index, "motor"))
-    plc.run(inner.add_reference(machine, ua.ObjectIds.Organizes))  # a cycle
+    plc.run(inner.add_reference(machine.nodeid, ua.ObjectIds.Organizes))  # a cycle
     config, proposal = settings_file(tmp_path, site, plc.address, OPEN), tmp_path / "plant.toml"
     site.identity("clinic").save(tmp_path / "admin.key")
 
@@ -196,7 +196,7 @@ def test_an_outage_is_filled_from_the_history_or_stays_known_as_a_gap(
 
 
 def set_unit(plc, node, unit):
-    plc.run(plc.run(node.get_child("0:EngineeringUnits")).write_value(unit))
+    plc.run(plc.run(node.get_child_from_string("0:EngineeringUnits")).write_value(unit))
 
 
 @pytest.mark.parametrize("kind", ["private", "public", "property"])
@@ -387,9 +387,7 @@ def test_a_unit_that_changes_while_it_runs_is_noticed(
         if not is_announced:
             until(lambda: read_gaps(tmp_path / "outbox.sqlite"))
         status = ua.StatusCode(0x4000 * is_announced)
-        plc.run(
-            heat.write_value(ua.DataValue(ua.Variant.from_python(20.0), status, datetime.now(UTC)))
-        )
+        plc.write(heat, ua.DataValue(ua.Variant.from_python(20.0), status, datetime.now(UTC)))
         until_settled(config, 2)
         with closing(HTTPConnection(metrics, timeout=60)) as connection:
             connection.request("GET", "/metrics")

@@ -34,11 +34,7 @@ STUCK = [(START_US - 1, START_US + 1, "CLOCK")]
 
 
 def set_now(plc, node, number):
-    plc.run(
-        node.write_value(
-            ua.DataValue(ua.Variant.from_python(number), SourceTimestamp=datetime.now(UTC))
-        )
-    )
+    plc.write(node, ua.DataValue(ua.Variant.from_python(number), SourceTimestamp=datetime.now(UTC)))
 
 
 @pytest.mark.parametrize("is_killed", [True, False])
