@@ -75,7 +75,7 @@ def test_a_proposal_runs_as_it_is_and_records_every_usable_type(site, plc, tmp_p
     plc.variable(machine, "range", ua.Range(0, 1))
     plc.variable(machine, "spectrum", [0.1] * 500)
     inner = plc.run(machine.add_object(plc.index, "motor"))
-    plc.run(inner.add_reference(machine.nodeid, ua.ObjectIds.Organizes))  # a cycle
+    plc.run(inner.add_reference(machine.nodeid, ua.NodeIds.Organizes))  # a cycle
     config, proposal = settings_file(tmp_path, site, plc.address, OPEN), tmp_path / "plant.toml"
     site.identity("clinic").save(tmp_path / "admin.key")
 
