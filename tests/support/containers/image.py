@@ -109,7 +109,7 @@ def _make_base(buildah: list[str], folder: Path) -> None:
 def _add_python(root: Path) -> None:
     """Puts this Python on the base's path, as Docker's image `python` does with its own."""
     home = Path(sys.base_prefix).resolve()
-    if not (home / "conda-meta").is_dir():
+    if "conda-forge" not in sys.version:
         pytest.skip("the image's base needs a Python from conda-forge, which brings its libraries")
     shutil.copytree(home, root / home.relative_to("/"), symlinks=True)
     (root / "usr/local/bin/python3").symlink_to(home / "bin/python3")
