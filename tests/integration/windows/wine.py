@@ -119,6 +119,7 @@ def _cached_python() -> Path:
             create += ["--override-channels", "-c", "conda-forge", f"python={PYTHON}"]
             subprocess.run(create, env=os.environ | {"CONDA_OVERRIDE_WIN": "10"}, check=True)
             shutil.rmtree(folder / "lib", ignore_errors=True)  # Windows would take it for Lib
+            (folder / "DLLs/_wmi.pyd").unlink()  # it crashes in Wine 8.0, and Python does without
             install = [sys.executable, "-m", "pip", "install", "-q", "--only-binary", ":all:"]
             install += ["--platform", "win_amd64", "--python-version", PYTHON, "--no-compile"]
             install += ["--target", folder / "Lib/site-packages", "-c", constraints]
