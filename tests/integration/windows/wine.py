@@ -45,8 +45,8 @@ class Windows:
         return kept | {
             "WINEPREFIX": str(self.prefix),
             "WINEDEBUG": "-all",
-            # No downloads of Mono and Gecko, and no entries in the developer's menus.
-            "WINEDLLOVERRIDES": "mscoree,mshtml,winemenubuilder.exe=",
+            # No downloads of Mono and Gecko, no entries in the developer's menus, and no debugger.
+            "WINEDLLOVERRIDES": "mscoree,mshtml,winemenubuilder.exe,winedbg.exe=",
             "LC_ALL": "C.UTF-8",
         }
 
@@ -119,7 +119,9 @@ def _cached_python() -> Path:
             create += ["--override-channels", "-c", "conda-forge", f"python={PYTHON}"]
             subprocess.run(create, env=os.environ | {"CONDA_OVERRIDE_WIN": "10"}, check=True)
             shutil.rmtree(folder / "lib", ignore_errors=True)  # Windows would take it for Lib
-            (folder / "DLLs/_wmi.pyd").unlink()  # it crashes in Wine 8.0, and Python does without
+            # Wine 8.0 lacks what these two need, and Python does without them.
+            (folder / "DLLs/_wmi.pyd").unlink()
+            (folder / "Lib/sitecustomize.py").write_text("import _winapi\ndel _winapi.CopyFile2\n")
             install = [sys.executable, "-m", "pip", "install", "-q", "--only-binary", ":all:"]
             install += ["--platform", "win_amd64", "--python-version", PYTHON, "--no-compile"]
             install += ["--target", folder / "Lib/site-packages", "-c", constraints]

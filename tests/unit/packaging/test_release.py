@@ -195,7 +195,7 @@ class TestARealRelease:
         assert {"pynacl", "grpcio", "plyvel", "cryptography"} <= listed.keys()
         assert listed.keys().isdisjoint({"pip", "pytest", "cyclonedx-bom"})
         pinned = (ROOT / "scripts" / "constraints.txt").read_text().lower().splitlines()
-        assert {f"{name}=={version}" for name, version in listed.items()} <= set(pinned)
+        assert {f"{name.replace('_', '-')}=={it}" for name, it in listed.items()} <= set(pinned)
         assert re.findall(r'file:|"/|/simple', text) == []
 
     @pytest.mark.parametrize("source", ["a checkout", "a commit", "a release's pure wheel"])
