@@ -56,7 +56,7 @@ class LoopThread:
         self._thread.start()
         self._loop = created.result()
         self._streams: set[AsyncGenerator[Any]] = set()
-        self._waiting: set[asyncio.Task[Any]] = set()
+        self._waiting: dict[asyncio.Task[Any], AsyncGenerator[Any]] = {}
         """The tasks in which threads wait for a stream's next item."""
         self._calls: set[Future[Any]] = set()
         self._is_closed = False
@@ -141,18 +141,26 @@ class LoopThread:
                 # The garbage collector gets here in any thread, also in one that the loop needs.
                 # Those must not wait for the loop, which closes a dropped stream itself.
                 if threading.get_ident() == reader and self._is_reachable:
-                    self.run(items.aclose())
+                    self.run(self._close(items))
+
+    async def _close(self, items: AsyncGenerator[Any]) -> None:
+        """After Ctrl-C the stream may still be ending, and then refuses to be closed."""
+        for task in [it for it, stream in self._waiting.items() if stream is items]:
+            if not task.cancelling():
+                task.cancel()
+            await asyncio.wait([task])
+        await items.aclose()
 
     async def _next[Item](self, items: AsyncGenerator[Item]) -> Item:
         """Calls `anext` in the loop's thread; only then does the loop know the generator."""
         if items not in self._streams:
             raise client_closed()  # an end would pass for a complete list
         task = cast("asyncio.Task[Any]", asyncio.current_task())
-        self._waiting.add(task)
+        self._waiting[task] = items
         try:
             return await anext(items)
         finally:
-            self._waiting.discard(task)
+            del self._waiting[task]
 
     def pump(
         self, pipeline: Pipeline, window: int, source: Iterable[TransactionInput]
