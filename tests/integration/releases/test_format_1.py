@@ -15,6 +15,13 @@ from twinledger.exchange.records import Loss, RelationshipEntry, TwinEntry
 from twinledger.ledger.canonical import Timestamp
 
 COMMIT = "683107f"
+UP = """
+import os, runpy
+spawn = os.posix_spawn
+os.posix_spawn = lambda *words, setsid, **options: spawn(*words, setpgroup=0, **options)
+runpy.run_module("twinledger.cli", run_name="__main__")
+"""
+"""The old command line, also on a Python whose `posix_spawn` cannot begin a session."""
 FILL = """
 import sys
 from twinledger.client import Identity, Permission, Timestamp, connect_sync
@@ -53,7 +60,8 @@ def test_the_script_exports_an_old_ledger_whether_it_runs_or_not(tmp_path: Path)
     by_profile = ("--profile", "D/profile.toml", "--key", "D/keys/utility.admin.key")
     config = "D/nodes/utility-1/node.toml"
     try:
-        python(tmp_path, *devnet, "up", "--nodes", 1, "--dir", "D", "--detach", code=old)
+        up = ("devnet", "up", "--nodes", 1, "--dir", "D", "--detach")
+        assert python(tmp_path, "-c", UP, *up, code=old).startswith("exit 0")
         assert python(tmp_path, "-c", FILL, code=old) == "exit 0\n"
         printed = python(tmp_path, script, "running.zip", *by_profile)
     finally:
