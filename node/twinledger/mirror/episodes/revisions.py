@@ -1,5 +1,6 @@
 """The changes of a store that no scan makes: for an erasure, a correction, a term, a recovery."""
 
+from collections.abc import Sequence
 from typing import Any, Final
 
 from sqlalchemy import Connection, delete, insert, select, true, update
@@ -20,7 +21,7 @@ STRETCHES: Final = (episode_schema.pieces, episode_schema.episodes)
 def erase(
     track: Track, from_us: int, to_us: int, store: Connection, *, is_overhang: bool = False
 ) -> list[Alarm]:
-    """Deletes all that rests on the private samples of a period.
+    """Deletes all of a track and its version that rests on the private samples of a period.
 
     Returns:
         The deleted alarms that other samples may still bear out, in whole or in part.
@@ -38,53 +39,76 @@ def erase(
             store.execute(delete(table).filter_by(**key, as_recorded=as_recorded).where(within))
         track.outdate(start_us, end_us or END_US)
     track.prefixes.clear()
-    gone = _erase_alarms(store, key, [(from_us, to_us)])
+    gone = _erase_alarms(store, key | {"rule_version": track.rule_version}, [(from_us, to_us)])
     return [it for it in gone if is_overhang or _has_rest(it, [(from_us, to_us)])]
 
 
-def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
+def erase_former(
+    view: View, head: Head, store: Connection, *, track: Track | None = None
+) -> list[Alarm]:
     """Deletes those alarms of replaced versions that rest on samples which the mirror has lost.
 
+    Args:
+        view: The mirror's own.
+        head: How far the store has come. An overhang takes its alarms only if it is lost after
+            that, since those of the next binding return there.
+        store: The private tables.
+        track: Limits it to one twin and rule.
+
     Returns:
-        Those that other samples may still bear out. An overhang takes its alarms only once, when
-        it is lost after `head`, since those of the next binding return there.
+        The deleted alarms that other samples may still bear out.
     """
     doubtful: list[Alarm] = []
     # A step reads the clock after it has opened its view, so a head can be ahead of its last check.
-    checked_us = head.time_us - HOUR_US
-    query = """SELECT twin_id, rule, rule_version FROM episode_alarms
-        EXCEPT SELECT twin_id, rule, rule_version FROM episode_tracks"""
-    for twin_id, rule, version in bulk.all_rows(store, query):
+    checked = head.height, head.time_us - HOUR_US
+    only = {"twin_id": track.twin_id, "rule": track.rule} if track else {}
+    stored, present = (
+        select(it.c.twin_id, it.c.rule, it.c.rule_version).filter_by(**only)
+        for it in (episode_schema.alarms, episode_schema.tracks)
+    )
+    for twin_id, rule, version in store.execute(stored.except_(present)).all():
         key = {"twin_id": twin_id, "rule": rule, "rule_version": version}
         inputs = inputs_of(view, condition_of(view, rule, version), twin_id)
         if inputs.doubt_us == END_US:  # it has too many sources to list them
             store.execute(delete(episode_schema.alarms).filter_by(**key))
-        used = (possibly_used(view, it.bound, it.lost) for it in inputs.sources)
-        if lost := [it[:2] for each in used for it in each]:
-            doubtful += (it for it in _erase_alarms(store, key, lost) if _has_rest(it, lost))
-        for it in (each for source in inputs.sources for each in source.overhangs):
-            if it.is_after(head.height, checked_us):
+        for source in inputs.sources:
+            new = [it for it in source.overhangs if it.is_after(*checked)]
+            old_ends = [it.from_us for it in source.overhangs if it not in new]
+            if lost := [it[:2] for it in possibly_used(view, source.bound, source.lost)]:
+                holes = [it for it in lost if any(it[0] < end <= it[1] for end in old_ends)]
+                gone = _erase_alarms(store, key, lost, holes=holes)
+                doubtful += (it for it in gone if _has_rest(it, lost))
+            for it in new:
                 doubtful += _erase_alarms(store, key, [it[:2]], it.height or END_US)
     return doubtful
 
 
 def _has_rest(alarm: Alarm, lost: list[tuple[int, int]]) -> bool:
-    """A total with a lost period in its middle would return as it was, and is shown to nobody."""
-    if alarm.kind == Kind.TOTAL and any(alarm.basis_us < a and b < alarm.reach_us for a, b in lost):
-        return False
     return not any(a <= alarm.basis_us and alarm.reach_us <= b for a, b in lost)
 
 
 def _erase_alarms(
-    store: Connection, key: dict[str, Any], periods: list[tuple[int, int]], height: int = END_US
+    store: Connection,
+    key: dict[str, Any],
+    periods: list[tuple[int, int]],
+    height: int = END_US,
+    holes: Sequence[tuple[int, int]] = (),
 ) -> list[Alarm]:
-    """Returns what it deletes. It leaves those that were raised after a block."""
+    """Returns what it deletes. It leaves those that were raised after a block.
+
+    `holes` are those of the periods that were lost earlier. A total around one was made without it.
+    """
+
+    def rests_on(it: Alarm, period: tuple[int, int]) -> bool:
+        is_around = it.kind == Kind.TOTAL and it.basis_us < period[0] and period[1] < it.reach_us
+        return it.rests_on(*period) and not (is_around and period in holes)
+
     alarms, end_us = episode_schema.alarms, max(it[1] for it in periods)
     query = (
         select(alarms).filter_by(**key).where(alarms.c.basis_us < end_us, alarms.c.height <= height)
     )
     rows = map(Alarm._make, store.execute(query))
-    gone = [it for it in rows if any(it.rests_on(*each) for each in periods)]
+    gone = [it for it in rows if any(rests_on(it, each) for each in periods)]
     bulk.delete(store, alarms, [(it.alarm_id,) for it in gone])
     return gone
 

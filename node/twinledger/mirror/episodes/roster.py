@@ -67,7 +67,7 @@ class Roster:
         self.busy: dict[Track, None] = {}
         self.writes: list[Callable[[Connection], object]] = []
         self._acceptances, self._day = terms.Acceptances(), 0
-        self._has_seen_lake = False
+        self._has_seen_lake, self._head = False, Head()
         self._knows_overhangs = all(
             _KNOWS_OVERHANGS in json.loads(it.sources or "{}") for it in self if is_private
         )
@@ -153,6 +153,7 @@ class Roster:
         rules, twin_ids = self._acceptances.changes(view)
         self.unchecked |= dict.fromkeys(twin_ids)
         self.urgent.update(it.twin_id for it in (self if rules else ()) if it.rule in rules)
+        self._head = head
         if self._day != (day := view.visibility.time_us // DAY_US):
             self._day, is_erasing = day, True
             every = (pair for readers in self.private.values() for pair in readers.items())
@@ -339,6 +340,8 @@ class Roster:
                 overhangs = (it[:2] for each in inputs.sources for it in each.overhangs)
                 erase = partial(revisions.erase, is_overhang=(from_us, to_us) in overhangs)
                 self._erase_and_restore(partial(erase, track, from_us, to_us))
+        if old and is_lost - was_lost:  # not every loss has `note_terms` look at all of those
+            self._erase_and_restore(partial(revisions.erase_former, view, self._head, track=track))
         track.sources = json.dumps(new, separators=(",", ":"))
         self.touch(track)
 

@@ -274,3 +274,42 @@ def test_a_carrier_keeps_a_replaced_versions_total_over_two_of_its_own_legs(tmp_
         it.append(time_us=at(now(it) + 2 * DAY))
         it.settle()
         assert [each.alarm_id for each in it.alarms()] == [total.alarm_id]
+
+
+@pytest.mark.parametrize("loss", ["erased", "expired"])
+def test_a_loss_in_the_newest_versions_series_leaves_the_alarms_of_another_series(tmp_path, loss):
+    with closing(Carried(tmp_path, UTILITY)) as it:
+        it.run(op.bind_series("box", ["load"], ["member:utility"], keep_days=5))
+        it.adopt(BRIEF, 2)
+        log_soon(it)
+        it.send([(now(it) - 200, 1.0)], series="load")
+        replace_rule(it, "load")
+        if loss == "erased":
+            it.run(op.erase_series("box", ["load"]))
+        it.append(time_us=at(now(it) + 7 * DAY))
+        assert knows(it, UTILITY)
+
+
+def test_a_replaced_versions_total_returns_without_its_middle_and_then_without_its_start(tmp_path):
+    with closing(Carried(tmp_path, UTILITY, keep_days=10)) as it:
+
+        def wait(minutes):
+            it.append(time_us=at(now(it) + minutes))
+            it.settle()
+
+        it.adopt("when telemetry.heat > 8 for 30m in total then raise warm(telemetry.heat)", 2)
+        for keep_days, peak, minutes in ((10, 20.0, 10), (5, PEAK, 10), (0, 30.0, 40)):
+            it.run(op.bind_series("box", ["heat"], FOLLOWING, keep_days=keep_days, replaces=True))
+            start = now(it) + 30
+            wait(120)
+            it.log([(start, 4.0), (start + 1, peak), (start + 1 + minutes, 4.0)])
+        replace_rule(it, "heat")
+        assert knows(it, UTILITY)
+        wait(7 * DAY)
+        assert not is_stored(it)
+        around = it.alarms()
+        wait(DAY)
+        assert it.alarms() == around  # it is not made again every day
+        wait(5 * DAY)
+        assert [(each.peak, each.held_us) for each in it.alarms()] == [(30.0, 40 * MINUTE_US)]
+        assert len(it.seen(UTILITY)) == 1
