@@ -84,7 +84,11 @@ def _running(folder: Path) -> Running:
 
 def _is_sealed(database: Database, folder: Path, member: str, request: SealRequest) -> bool:
     """Raises CONTENT_UNAVAILABLE once only days with missing segments are left."""
-    with closing(Manifest(folder / FOLDER_NAME)) as manifest, database.reading(None) as connection:
+    with (
+        lake_errors(folder / FOLDER_NAME),
+        closing(Manifest(folder / FOLDER_NAME)) as manifest,
+        database.reading(None) as connection,
+    ):
         if (read_position(connection).height or 0) < request.height:
             return False
         held_up = None

@@ -16,7 +16,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from twinledger.connectors.opcua.settings import ServerSection
 from twinledger.files import paths
-from twinledger.files.user_files import read_file, write_new_file
+from twinledger.files.user_files import errors_naming, read_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
 
 APPLICATION_NAME: Final = "Twinledger connector"
@@ -38,14 +38,19 @@ def fingerprint(certificate: x509.Certificate) -> str:
     return certificate.fingerprint(hashes.SHA256()).hex()
 
 
+def _exists(path: Path) -> bool:
+    with errors_naming(path, Code.CONFIG_INVALID):
+        return paths.exists(path)
+
+
 def own_credentials(server: ServerSection) -> Credentials:
     """Reads the certificate and its key, and makes them if they are missing.
 
     Raises:
         LedgerError: CONFIG_INVALID.
     """
-    if not paths.exists(server.certificate):
-        if not paths.exists(server.key):
+    if not _exists(server.certificate):
+        if not _exists(server.key):
             content = rsa.generate_private_key(65537, 2048).private_bytes(
                 serialization.Encoding.PEM,
                 serialization.PrivateFormat.PKCS8,

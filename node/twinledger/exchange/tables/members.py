@@ -98,7 +98,7 @@ class Members:
             below[:] = sorted(set(below) - skipped)
             for path in (Path(folder, each) for each in sorted([*names, *skipped])):
                 member = path.relative_to(top).as_posix()
-                if paths.is_file(path):
+                if path.is_file() if path.is_symlink() else paths.is_file(path):
                     self._scratch.packed_bytes += path.stat().st_size
                     yield from self._unpacked(path, member, 0)
                 else:

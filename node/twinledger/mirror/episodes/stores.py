@@ -85,7 +85,7 @@ def private_store(view: View) -> Iterator[Connection | None]:
 @contextmanager
 def private_file(folder: Path | None) -> Iterator[Connection | None]:
     """Does the same for a mirror's folder."""
-    if folder is None or not paths.exists(folder / FILE_NAME):
+    if folder is None or not _exists(folder / FILE_NAME):
         yield None
         return
     with _transaction(folder / FILE_NAME, "BEGIN") as (connection, version):
@@ -112,6 +112,11 @@ def destroy_private(folder: Path) -> None:
     with lake_errors(folder / FILE_NAME):
         for name in (_JOURNAL_NAME, FILE_NAME):
             durable.destroy(folder / name)
+
+
+def _exists(path: Path) -> bool:
+    with lake_errors(path):
+        return paths.exists(path)
 
 
 @contextmanager

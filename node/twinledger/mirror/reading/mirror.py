@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
+from pathlib import Path
 from typing import Any, Concatenate, Final
 
 from twinledger.client import Ledger
@@ -132,7 +133,7 @@ class Mirror:
                 folder = self.follower.lake.folder.parent
                 lake = LakeAccess(self.member, opening, not missing_library(), folder)
                 view = View.open(connection, identity, self.now_us(), lake)
-                if view.has_private_series and paths.exists(self.follower.lake.folder):
+                if view.has_private_series and _may_exist(self.follower.lake.folder):
                     hidden_parameters.hide(connection)  # they may come from an earlier answer
                 return query(view if height is None else view.at(height), *args, **kwargs)
 
@@ -192,3 +193,10 @@ def end_turn(turn: ExitStack, running: asyncio.Future[Any]) -> None:
     turn.close()
     if not running.cancelled():
         running.exception()  # if the asker has left, asyncio would log its refusal as a fault
+
+
+def _may_exist(folder: Path) -> bool:
+    try:
+        return paths.exists(folder)
+    except OSError:
+        return True  # a question that needs the lake fails by itself
