@@ -164,7 +164,8 @@ def relationships(dump: Path, ids: set[str], writer: Writer) -> Iterator[Exporte
 def write(dump: Path, destination: Destination, *, proven: bool) -> None:
     """Writes the archive, and prints what it holds and lacks."""
     (fields,) = entries(dump, "source")
-    source = Source(**fields | {"chain_id": bytes.fromhex(fields["chain_id"])}, proven=proven)
+    fields["chain_id"] = bytes.fromhex(fields["chain_id"])
+    source = Source(**fields, proven=proven)
     ids = {each["id"] for each in entries(dump, "twin")}
     with destination.writer(source) as writer:
         assert isinstance(writer, Writer)  # noqa: S101 - it is an archive

@@ -95,7 +95,7 @@ class Consortium:
         command = [sys.executable, "-m", "twinledger.cli", "mirror", name, "--json"]
         command += ["--devnet", str(self.devnet.layout.path), "--as", f"{member}/admin"]
         command += ["--dir", str(self.mirrors[member].folder)]
-        return json.loads(await asyncio.to_thread(subprocess.check_output, command))
+        return json.loads(await asyncio.to_thread(subprocess.check_output, command, text=True))
 
     async def seal(self) -> None:
         """Seals every day, and waits until the reader's node has only the seals."""
