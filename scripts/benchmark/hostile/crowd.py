@@ -51,7 +51,8 @@ async def ask(layout: Layout, kind: str) -> None:
     certificates = {each.node_id: each.certificates[0] for each in layout.profile.nodes}
     tokens = ReadTokens(layout.identity(f"{layout.members[0]}/admin"), layout.chain_id)
     async with open_channel(node.client_address, certificates[node.name]) as channel:
-        twins: Any = TwinServiceStub(TokenChannel(channel, node.name, tokens))
+        stamped: Any = TokenChannel(channel, node.name, tokens)
+        twins: Any = TwinServiceStub(stamped)
 
         async def again_and_again() -> None:
             while True:

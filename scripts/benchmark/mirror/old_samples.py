@@ -105,7 +105,7 @@ def _fill_file(connection: Connection, store: Store, day: int, numbers: Any) -> 
     known: dict[str, Any] = {"slot": slots + 1, "time_us": day * DAY_US + steps * _STEP_US}
     known |= {"number": numbers.ravel(), "twin": pa.repeat("", numbers.size)}
     known |= dict.fromkeys(("segment", "position", "height"), np.ones(numbers.size, np.int64))
-    columns = [known.get(it.name, pa.nulls(numbers.size).cast(it.type)) for it in files.SAMPLES]
+    columns = [known.get(it.name, pa.nulls(numbers.size, it.type)) for it in files.SAMPLES]  # type: ignore[call-overload]
     table = pa.table(columns, schema=files.SAMPLES)
     for file, content in files.encode(lake_index.PUBLIC_SAMPLES, day, [table]):
         store.put(file.name, content)
