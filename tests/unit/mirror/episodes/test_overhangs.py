@@ -271,9 +271,11 @@ def test_a_carrier_keeps_a_replaced_versions_total_over_two_of_its_own_legs(tmp_
         (total,) = it.alarms()
         assert total.held_us == 40 * MINUTE_US
         replace_rule(it, "heat")
+        (replaced,) = it.alarms()
+        assert replaced.alarm_id == total.alarm_id
         it.append(time_us=at(now(it) + 2 * DAY))
         it.settle()
-        assert [each.alarm_id for each in it.alarms()] == [total.alarm_id]
+        assert it.alarms() == [replaced]  # one that is made again has a new sequence
 
 
 @pytest.mark.parametrize("loss", ["erased", "expired"])
