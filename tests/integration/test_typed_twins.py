@@ -27,6 +27,7 @@ from twinledger.client import (
 )
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.typed import model_checks
+from twinledger.client.typed.values import from_ledger
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 
@@ -114,6 +115,14 @@ def test_a_value_that_python_cannot_hold_is_an_error_that_names_its_path(
     with pytest.raises(LedgerError, match=f"WRONG_CLASS.*reported/{path} ") as raised:
         ledger.typed.get(f"odd-{path}", plant.Pump)
     assert text not in str(raised.value)
+
+
+def test_hour_24_is_not_read_as_the_start_of_a_day() -> None:
+    """A node does not check private values, and Python takes this one for 00:00."""
+    for text in ("24:00", "24:00:00", "24:00:00Z"):
+        with refused(Code.WRONG_CLASS):
+            from_ledger(time, text, "reported/time")
+    assert from_ledger(time, "00:24:00", "reported/time") == time(0, 24)
 
 
 def test_an_update_keeps_what_it_does_not_name(ledger: SyncLedger, plant: Any) -> None:

@@ -315,3 +315,18 @@ def test_a_replaced_versions_total_returns_without_its_middle_and_then_without_i
         wait(5 * DAY)
         assert [(each.peak, each.held_us) for each in it.alarms()] == [(30.0, 40 * MINUTE_US)]
         assert len(it.seen(UTILITY)) == 1
+
+
+def test_a_late_hand_over_takes_a_replaced_versions_alarm_from_the_givers_mirror(tmp_path):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        it.adopt(BRIEF, 2)
+        it.hand("maker", now(it))
+        it.append(time_us=at(now(it) + 30))
+        it.run(op.erase_series("box", ["heat"]))
+        it.run(op.bind_series("box", ["heat"], FOLLOWING))
+        it.append(time_us=at(start := now(it) + 30))
+        log_soon(it)
+        replace_rule(it, "heat")
+        assert is_stored(it)
+        it.hand("utility", start)
+        assert not is_stored(it)
