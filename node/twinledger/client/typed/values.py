@@ -128,16 +128,10 @@ def _duration(text: str) -> timedelta:
     return timedelta(microseconds=int(seconds * 10**6) * (-1 if text.startswith("-") else 1))
 
 
-def _time(text: str) -> time:
-    if text.startswith("24"):
-        raise ValueError("Python would take the end of a day for its start")
-    return time.fromisoformat(text.upper())
-
-
 _CONVERTED: Final[dict[type, tuple[str, Callable[[Any], object]]]] = {
     float: ("double", float),
     date: ("date", date.fromisoformat),
-    time: ("time", _time),
+    time: ("time", lambda text: time.fromisoformat(text.upper())),
     datetime: ("dateTime", _datetime),
     timedelta: ("duration", _duration),
 }
