@@ -6,7 +6,7 @@ backlog, so a mirror that is new or was down gets the alarms of one that ran all
 
 import hashlib
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
@@ -334,11 +334,16 @@ class Roster:
         was_lost, is_lost = ({*map(tuple, it.get("lost", ()))} for it in (old, new))
         if self.is_private and _KNOWS_OVERHANGS not in old:
             was_lost -= is_lost  # such a store may have kept alarms of any loss
+        # Two bindings have equal overhangs if the ledger's time stood still between their ends.
+        overhangs = Counter(
+            (*it[:3], each.column) for each in inputs.sources for it in each.overhangs
+        )
+        was_lost.difference_update(overhangs - Counter(map(tuple, old.get("lost", ()))))
         for from_us, to_us, _, column in was_lost ^ is_lost if old else ():
             track.outdate(from_us, to_us, column)
             if any(it[:2] == (from_us, to_us) for it in is_lost):
-                overhangs = (it[:2] for each in inputs.sources for it in each.overhangs)
-                erase = partial(revisions.erase, is_overhang=(from_us, to_us) in overhangs)
+                is_overhang = any(it[:2] == (from_us, to_us) for it in overhangs)
+                erase = partial(revisions.erase, is_overhang=is_overhang)
                 self._erase_and_restore(partial(erase, track, from_us, to_us))
         if old and is_lost - was_lost:  # not every loss has `note_terms` look at all of those
             self._erase_and_restore(partial(revisions.erase_former, view, self._head, track=track))

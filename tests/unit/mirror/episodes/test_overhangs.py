@@ -330,3 +330,14 @@ def test_a_late_hand_over_takes_a_replaced_versions_alarm_from_the_givers_mirror
         assert is_stored(it)
         it.hand("utility", start)
         assert not is_stored(it)
+
+
+def test_a_second_erasure_takes_its_alarm_though_the_ledgers_time_has_stood_still(tmp_path):
+    with closing(Carried(tmp_path, UTILITY)) as it:
+        it.adopt(BRIEF, 2)
+        it.run(op.erase_series("box", ["heat"]))
+        it.run(op.bind_series("box", ["heat"], FOLLOWING))
+        log_soon(it)
+        assert knows(it, UTILITY)
+        it.run(op.erase_series("box", ["heat"]))
+        assert not is_stored(it)
