@@ -1,6 +1,6 @@
 """The changes of a store that no scan makes: for an erasure, a correction, a term, a recovery."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from typing import Any, Final
 
 from sqlalchemy import Connection, delete, insert, select, true, update
@@ -44,7 +44,12 @@ def erase(
 
 
 def erase_former(
-    view: View, head: Head, store: Connection, *, track: Track | None = None
+    view: View,
+    head: Head,
+    store: Connection,
+    *,
+    track: Track | None = None,
+    just_lost: Container[tuple[int, int, str, str]] = (),
 ) -> list[Alarm]:
     """Deletes those alarms of replaced versions that rest on samples which the mirror has lost.
 
@@ -54,6 +59,8 @@ def erase_former(
             that, since those of the next binding return there.
         store: The private tables.
         track: Limits it to one twin and rule.
+        just_lost: Its new losses, each with its reason and column. Even another carrier's leg
+            counts then, since a late hand-over gives it time for which the mirror has samples.
 
     Returns:
         The deleted alarms that other samples may still bear out.
@@ -74,7 +81,9 @@ def erase_former(
         for source in inputs.sources:
             new = [it for it in source.overhangs if it.is_after(*checked)]
             old_ends = [it.from_us for it in source.overhangs if it not in new]
-            if lost := [it[:2] for it in possibly_used(view, source.bound, source.lost)]:
+            used = possibly_used(view, source.bound, source.lost)
+            used += (it for it in source.lost if (*it, source.column) in just_lost)
+            if lost := [it[:2] for it in used]:
                 holes = [it for it in lost if any(it[0] < end <= it[1] for end in old_ends)]
                 gone = _erase_alarms(store, key, lost, holes=holes)
                 doubtful += (it for it in gone if _has_rest(it, lost))

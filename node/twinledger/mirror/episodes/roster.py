@@ -345,8 +345,9 @@ class Roster:
                 is_overhang = any(it[:2] == (from_us, to_us) for it in overhangs)
                 erase = partial(revisions.erase, is_overhang=is_overhang)
                 self._erase_and_restore(partial(erase, track, from_us, to_us))
-        if old and is_lost - was_lost:  # not every loss has `note_terms` look at all of those
-            self._erase_and_restore(partial(revisions.erase_former, view, self._head, track=track))
+        if old and (just_lost := is_lost - was_lost):  # `note_terms` hears of no hand-over
+            erase = partial(revisions.erase_former, track=track, just_lost=just_lost)
+            self._erase_and_restore(partial(erase, view, self._head))
         track.sources = json.dumps(new, separators=(",", ":"))
         self.touch(track)
 

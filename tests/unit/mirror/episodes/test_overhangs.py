@@ -321,9 +321,6 @@ def test_a_late_hand_over_takes_a_replaced_versions_alarm_from_the_givers_mirror
     with closing(Carried(tmp_path, MAKER)) as it:
         it.adopt(BRIEF, 2)
         it.hand("maker", now(it))
-        it.append(time_us=at(now(it) + 30))
-        it.run(op.erase_series("box", ["heat"]))
-        it.run(op.bind_series("box", ["heat"], FOLLOWING))
         it.append(time_us=at(start := now(it) + 30))
         log_soon(it)
         replace_rule(it, "heat")
