@@ -69,8 +69,11 @@ def sees_public(view: View, row: Alarm) -> bool:
 
 def unreadable(view: View, source: Source, head: Head) -> list[tuple[int, int, str]]:
     """Returns the periods in which the private tables at a head may rest on unreadable samples."""
-    periods = [*source.lost]
-    periods += [  # until the keeper has deleted what rests on them
+    return [*source.lost, *_overhangs(view, source, head)]
+
+
+def _overhangs(view: View, source: Source, head: Head) -> list[tuple[int, int, str]]:
+    periods = [  # until the keeper has deleted what rests on them
         it[:3] for it in source.overhangs if it.is_after(head.height, head.time_us)
     ]
     if (bound := source.bound) and bound.hidden:
@@ -87,7 +90,7 @@ def sees_private(view: View, row: Alarm, head: Head) -> bool:
     lost = (
         period
         for it in inputs.sources
-        for period in possibly_used(view, it.bound, unreadable(view, it, head))
+        for period in (*possibly_used(view, it.bound), *_overhangs(view, it, head))
     )
     return (
         reads_inputs(view, row.twin_id, inputs)

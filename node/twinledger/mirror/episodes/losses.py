@@ -4,7 +4,7 @@ A binding can have samples after its end: a hand-over that states an earlier tim
 so does a fast clock. That time is its *overhang*. The next binding has its own samples there too.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -36,24 +36,29 @@ class Overhang(NamedTuple):
 
 def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
     """Yields the periods of a private series that a view's reader cannot have, with the reason."""
-    for position, it in enumerate(series.bindings):
-        if position not in series.readable:
-            if it.from_us < it.to_us:
-                yield it.from_us, it.to_us, _why_hidden(it)
-        elif to_us := _end_of_expired_us(view, it, it.from_us, it.reach_us):
-            yield it.from_us, to_us, EXPIRED
+    return (period for _, period in _losses(view, series))
 
 
-def possibly_used(
-    view: View, series: Bound | None, periods: Iterable[tuple[int, int, str]]
-) -> list[tuple[int, int, str]]:
+def possibly_used(view: View, series: Bound | None) -> list[tuple[int, int, str]]:
     """Returns those of a series' lost periods whose samples the mirror may have used.
 
     A carrier's mirror never had the other legs, so a total over two of its own tells nothing.
     """
-    lake, hidden = view.lake_access, series.hidden if series else []
-    has_more = lake is None or any(is_holder(it.readers, lake.member) for it in hidden)
-    return [it for it in periods if has_more or it[2] == EXPIRED]
+    losses = _losses(view, series) if series else ()
+    return [period for it, period in losses if _may_have_used(view, it)]
+
+
+def _losses(view: View, series: Bound) -> Iterator[tuple[SeriesBinding, tuple[int, int, str]]]:
+    for position, it in enumerate(series.bindings):
+        if position not in series.readable:
+            if it.from_us < it.to_us:
+                yield it, (it.from_us, it.to_us, _why_hidden(it))
+        elif to_us := _end_of_expired_us(view, it, it.from_us, it.reach_us):
+            yield it, (it.from_us, to_us, EXPIRED)
+
+
+def _may_have_used(view: View, it: SeriesBinding) -> bool:
+    return view.lake_access is None or is_holder(it.readers, view.lake_access.member)
 
 
 def lost_overhangs(view: View, series: Bound) -> Iterator[Overhang]:
@@ -76,13 +81,12 @@ def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]
     """
     if (lake := view.lake_access) is None or not lake.is_installed:
         return
+    used = [it for it in series.hidden if _may_have_used(view, it)]
     for position, it in enumerate(series.bindings):
         if position in series.readable or not (it.ended and it.is_held_by(lake.member)):
             continue
         end_us = _end_us(it)
-        is_covered = any(
-            each.from_us <= it.to_us and end_us <= each.to_us for each in series.hidden
-        )
+        is_covered = any(each.from_us <= it.to_us and end_us <= each.to_us for each in used)
         if not (is_covered or _is_surely_empty(view, it, series.slot(position))):
             yield it.to_us, end_us, _why_hidden(it)
 

@@ -81,7 +81,7 @@ def erase_former(
         for source in inputs.sources:
             new = [it for it in source.overhangs if it.is_after(*checked)]
             old_ends = [it.from_us for it in source.overhangs if it not in new]
-            used = possibly_used(view, source.bound, source.lost)
+            used = possibly_used(view, source.bound)
             used += (it for it in source.lost if (*it, source.column) in just_lost)
             if lost := [it[:2] for it in used]:
                 holes = [it for it in lost if any(it[0] < end <= it[1] for end in old_ends)]

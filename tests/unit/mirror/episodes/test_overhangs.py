@@ -5,8 +5,9 @@ from contextlib import closing
 
 import pytest
 
-from tests.support.execution.chain import MAKER, UTILITY
-from tests.support.execution.legs import FOLLOWING
+from tests.support.execution.chain import MAKER, UTILITY, signer
+from tests.support.execution.legs import FOLLOWING, handing
+from tests.support.execution.protocol_3 import slots
 from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import ask, at
 from tests.support.mirror.lake import KeptLake
@@ -14,6 +15,7 @@ from tests.support.mirror.private_legs import Carried
 from twinledger.client import Permission
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
+from twinledger.ledger.roles import Role
 from twinledger.mirror.alarms import exposure, queries
 from twinledger.mirror.episodes import keeper, roster, sources
 from twinledger.mirror.lake.checking import check_lake
@@ -338,3 +340,48 @@ def test_a_second_erasure_takes_its_alarm_though_the_ledgers_time_has_stood_stil
         assert knows(it, UTILITY)
         it.run(op.erase_series("box", ["heat"]))
         assert not is_stored(it)
+
+
+@pytest.mark.parametrize("loss", ["unshared", "erased"])
+def test_an_earlier_loss_hides_no_total_over_two_later_legs_from_their_carrier(tmp_path, loss):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        it.adopt("when telemetry.heat > 8 for 30m in total then raise warm(telemetry.heat)", 2)
+        let_maker_read(it)
+        it.hand("maker", 60)
+        it.hand("utility", 90)
+        if loss == "unshared":
+            it.run(op.unshare_series("box", ["heat"], ["member:maker"]))
+        else:
+            it.run(op.erase_series("box", ["heat"]), op.bind_series("box", ["heat"], FOLLOWING))
+        for _ in range(2):
+            start = now(it) + 60
+            it.append(time_us=at(start))
+            it.hand("maker", start)
+            it.append(time_us=at(start + 100))
+            slot = max(slots(it.chain, "box", "heat"))
+            it.files.record({slot: [(at(start + 30), 9.0), (at(start + 50), 4.0)]})
+            it.hand("utility", start + 100)
+        (total,) = ask(it, queries.page, identity=MAKER.identity).items
+        assert total.episode.held_us == 40 * MINUTE_US
+        assert total.summary.endswith("maker had it then.")
+
+
+def test_a_carriers_mirror_hides_its_overhang_in_another_leg_from_who_may_not_read_it(tmp_path):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        operator = signer("maker/operator")
+        it.run(
+            op.admit_identity("maker/operator", operator.key.public_key, Role.OPERATOR), by=[MAKER]
+        )
+        it.run(
+            op.bind_series("box", ["heat"], ["custodian:auditor", "member:utility"], replaces=True)
+        )
+        let_maker_read(it)
+        start = now(it) + 60
+        it.append(time_us=at(start))
+        it.hand("maker", start)
+        it.append(time_us=at(start + 100))
+        it.log([(start + 62, 4.0), (start + 63, 4.0), (start + 65, PEAK), (start + 80, 5.0)])
+        assert (knows(it, MAKER), knows(it, operator)) == (True, False)
+        operation, by = handing(it.chain, "utility", at(start + 60), "box")
+        it.run(operation, by=by)
+        assert not knows(it, operator, settles=False)
