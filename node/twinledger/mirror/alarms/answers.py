@@ -137,7 +137,7 @@ class AlarmCustodian:
     """A member that had the twin during an alarm.
 
     Attributes:
-        held_us: Its part of the episode; None without one, and for a sum of several spells.
+        held_us: Its part of the episode; None without one.
     """
 
     member: str
@@ -177,7 +177,7 @@ class RaisedAlarm:
             this covers nothing that came later. None if no rule of its twin raises its name.
             It is 0 while the alarm cannot be closed, because its twin is being checked.
         custodians: Who had the twin when it began, and then during its episode. Empty if the twin
-            was never handed over.
+            was never handed over, or if that is not known.
     """
 
     twin_id: str

@@ -1,6 +1,5 @@
 """Makes the answer for a raised event or for a row of `episode_alarms`, by the reader's rights."""
 
-from collections import Counter
 from dataclasses import replace
 from typing import Final
 
@@ -10,24 +9,16 @@ from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import TransactionId
 from twinledger.mirror.alarms import access, sentences
-from twinledger.mirror.alarms.answers import (
-    NOTICES,
-    AlarmClosing,
-    AlarmCustodian,
-    RaisedAlarm,
-    Spell,
-)
+from twinledger.mirror.alarms.answers import NOTICES, AlarmClosing, RaisedAlarm, Spell
 from twinledger.mirror.alarms.correctors import correction_of, is_outdated
+from twinledger.mirror.alarms.custodians import custodians_of
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind, Verdict
 from twinledger.mirror.episodes.tracks import condition_of
-from twinledger.mirror.reading import custody
 from twinledger.mirror.reading.sql import large_values, rights
-from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.custody import find_custody
 from twinledger.twins.records import Origin
 from twinledger.twins.rules.records import version_name
 
@@ -100,31 +91,8 @@ def reach_us(view: View, row: Alarm) -> int:
 
 
 def _summed_up(view: View, alarm: RaisedAlarm) -> RaisedAlarm:
-    alarm = replace(alarm, custodians=_custodians(view, alarm))
+    alarm = replace(alarm, custodians=custodians_of(view, alarm))
     return replace(alarm, summary=sentences.summary(alarm))
-
-
-def _custodians(view: View, alarm: RaisedAlarm) -> tuple[AlarmCustodian, ...]:
-    twin_id, spell = alarm.twin_id, alarm.episode
-    if alarm.rule and spell is None:  # a firing's time does not say who had it when it began
-        return ()
-
-    def load() -> list[custody.Tenure]:
-        if find_custody(view.state, twin_id) is None:
-            return []
-        return custody.tenures(view, [twin_id], custody.Holder.CUSTODIAN)[twin_id]
-
-    from_us = spell.start_us if spell else alarm.time_us
-    to_us = from_us + (spell.held_us if spell else 0)
-    if spell and spell.is_sum:
-        to_us = spell.end_us or view.visibility.time_us
-    held = Counter[str]()
-    for member, period in view.once((_custodians, twin_id), load):
-        if part := period.within(Period.of(from_us, max(to_us, from_us + 1))):
-            held[member] += min(part.to_us, to_us) - part.from_us
-    is_timed = spell is not None and not spell.is_sum
-    every = (AlarmCustodian(member, us if is_timed else None) for member, us in held.items())
-    return () if "" in held else tuple(every)
 
 
 def _event(view: View, twin_id: str, version: int) -> RaisedAlarm:

@@ -78,8 +78,17 @@ def private_store(view: View) -> Iterator[Connection | None]:
     It may be a little ahead of the view. Its writer waits for it, so keep it short.
     """
     folder = view.lake_access.mirror_folder if view.lake_access else None
-    with private_file(folder if view.has_private_series else None) as store:
-        yield store
+    folder = folder if view.has_private_series else None
+    opened = view.once((private_store, folder), list[Connection | None])
+    if opened:  # a second connection would wait for a writer that waits for the first
+        yield opened[0]
+        return
+    with private_file(folder) as store:
+        opened.append(store)
+        try:
+            yield store
+        finally:
+            opened.clear()
 
 
 @contextmanager

@@ -112,6 +112,58 @@ def test_a_value_that_holds_across_a_hand_over_is_split_there(box):
         assert (peaks, minutes_in_sql) == ([("maker", 1, 12), ("utility", 1, 10)], minutes)
 
 
+IN_TOTAL = "when telemetry.heat > 8 for 30m in total then raise sum(telemetry.heat)"
+SPELLS = [(0, 4.0), (10, 9.0), (30, 4.0), (70, 9.0), (85, 9.0)]
+
+
+def custodians(box):
+    """Of the only alarm, by both queries: one of them has the stores open meanwhile."""
+    box.settle()
+    (alarm,), (group,) = (box.query(it, AlarmFilter()).items for it in (alarms.page, alarms.groups))
+    assert alarm.custodians == group.newest.custodians
+    return [(it.member, it.held_us / MINUTE_US) for it in alarm.custodians]
+
+
+@pytest.mark.parametrize(
+    ("hand_overs", "last", "expected"),
+    [
+        ([40, 60], (90, 4.0), [("utility", 40)]),
+        ([5, 30, 70], (90, 4.0), [("maker", 40)]),
+        ([40, 60, 95], (90, 9.0), [("utility", 40)]),
+        ([25, 60, 80], (90, 4.0), [("utility", 25), ("maker", 15)]),
+        ([5], (90, 4.0), [("maker", 40)]),
+    ],
+)
+def test_a_total_names_only_those_who_had_the_twin_during_one_of_its_spells(
+    box, hand_overs, last, expected
+):
+    box.adopt(IN_TOTAL)
+    box.send([*SPELLS, last])
+    for minutes in hand_overs:
+        box.hand(minutes)
+    assert custodians(box) == expected
+
+
+def test_a_replaced_versions_total_is_not_shared_out_by_the_spells_of_the_new_one(box):
+    box.adopt(IN_TOTAL)
+    box.send([(0, 4.0), (10, 9.0), (30, 7.0), (45, 4.0), (70, 9.0), (90, 4.0)])
+    box.hand(30)
+    box.hand(60)
+    assert custodians(box) == [("utility", 40)]
+    box.adopt(IN_TOTAL.replace("8 for 30m", "6 for 9h"), 2)
+    assert custodians(box) == []
+
+
+def test_an_alarm_that_a_correction_has_split_names_nobody_for_the_time_between(box):
+    box.adopt()
+    box.send([(0, 4.0), (10, 9.0), (18, 9.0), (26, 9.0), (34, 4.0)])
+    box.hand(18)
+    box.hand(26)
+    assert custodians(box) == [("utility", 16), ("maker", 8)]
+    box.change(18, 9.0, 4.0)
+    assert custodians(box) == [("utility", 16)]
+
+
 @pytest.mark.parametrize("ending", [op.retire_twin("box"), op.disable_rule("utility/rule")])
 def test_the_time_after_a_last_warm_reading_counts_for_nobody_when_the_rule_ends(public, ending):
     public.adopt()
