@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -34,7 +35,7 @@ func trustedAnswer[T comparable](ctx context.Context, l *Ledger, recipient *node
 	for i, group := range groups {
 		if i == len(groups)-1 && len(votes) <= 1 && l.takesLoneWord(recipient, votes[lone.answer]) {
 			if lone.err == nil {
-				l.warnOfLoneWord(recipient)
+				l.warnOfLoneWord(votes[lone.answer])
 				l.demoteSpared()
 			}
 			return lone.answer, cmp.Or(lone.err, ctx.Err())
@@ -65,10 +66,20 @@ func (l *Ledger) takesLoneWord(recipient *node, agreeing []*node) bool {
 	return !l.expectsProtocol3 && (len(reporters) == 0 || isAlone)
 }
 
-func (l *Ledger) warnOfLoneWord(recipient *node) {
-	if len(l.reporters()) > 0 && l.membersWithNodes > 1 {
+// warnOfLoneWord warns once, also if the agreeing nodes deny protocol 3: that could be their lie.
+func (l *Ledger) warnOfLoneWord(agreeing []*node) {
+	if l.membersWithNodes > 1 {
 		l.loneWordWarning.Do(func() {
-			slog.Warn("twinledger: only " + recipient.member + " says which series are private, and could lie to get " +
+			var members []string
+			for _, n := range agreeing {
+				members = append(members, n.member)
+			}
+			slices.Sort(members)
+			who := strings.Join(slices.Compact(members), " and ") + " say"
+			if countMembers(agreeing) == 1 {
+				who += "s"
+			}
+			slog.Warn("twinledger: only " + who + " which series are private, and could lie to get " +
 				"their samples. Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes.")
 		})
 	}

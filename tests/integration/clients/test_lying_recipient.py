@@ -3,6 +3,7 @@
 import asyncio
 import math
 from collections.abc import Iterator
+from contextlib import ExitStack
 from types import SimpleNamespace
 
 import pytest
@@ -132,6 +133,41 @@ def test_public_samples_get_through_a_single_member_with_one_warning(
             assert len(ledger.twins.samples(name, "pulse")) == 2
             if nodes == [only]:
                 assert capfd.readouterr().err.count("only other says which") == 1
+
+
+@pytest.mark.parametrize(
+    ("answering", "down", "who"),
+    [(["other"], 2, "other says"), (["other", "third"], 7, "other and third say")],
+)
+def test_too_few_members_that_deny_protocol_3_get_samples_only_with_a_warning(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str, capfd, answering, down, who
+):
+    ledger.twins.create(twin)
+    with ExitStack() as stack:
+        silent = [stack.enter_context(ForeignNode(site, f"down{it}-1")) for it in range(down)]
+    with running_driver(driver.language) as captured, ExitStack() as stack:
+        liars = [stack.enter_context(ForeignNode(site, f"{it}-1")) for it in answering]
+        for liar in liars:
+            liar.lie = deny_all
+        with site.connect(captured, profile=profile_of(*liars, *silent)) as client:
+            for name in ("pulse", "heat"):
+                record = op.record(twin, {name: [(TIME_US, 1)]})
+                client.call("submit", operations=messages(record))
+    assert capfd.readouterr().err.count(f"only {who} which series are private") == 1
+
+
+def test_enough_members_that_deny_protocol_3_cause_no_warning(
+    earlier_site: Site, driver: Driver, capfd
+):
+    site, operations = earlier_site, messages(op.create_twin("t"), op.record("t", SAMPLES))
+    with (
+        running_driver(driver.language) as captured,
+        ForeignNode(site) as other,
+        ForeignNode(site, "third-1") as third,
+        site.connect(captured, profile=profile_of(other, third)) as client,
+    ):
+        client.call("submit", operations=operations)
+    assert "which series are private" not in capfd.readouterr().err
 
 
 @in_python

@@ -302,9 +302,10 @@ class Disclosure:
         if not (is_claimed and PlainValues.of(transaction).series):
             return is_claimed
         if not session.has_protocol_3:
-            await self._ask_others_for_protocol(node, deadline.remaining)
-        if not session.has_protocol_3:
-            return True
+            members = await self._ask_others_for_protocol(node, deadline.remaining)
+            if not session.has_protocol_3:
+                trusted.warn_if_too_few(session, members)
+                return True
         question = session, has_receipt, bool.to_bytes, deadline.remaining
         return (await trusted.trusted_answers(*question, takes_lone_word=True, recipient=node))[0]
 
@@ -388,10 +389,13 @@ class Disclosure:
         if _PROTOCOL not in paths:
             return await asking
         others = self._ask_others_for_protocol(node, deadline.remaining)
-        return (await asyncio.gather(asking, others))[0]
+        private, members = await asyncio.gather(asking, others)
+        if not self._session.has_protocol_3:
+            trusted.warn_if_too_few(self._session, members)
+        return private
 
-    async def _ask_others_for_protocol(self, recipient: RemoteNode, seconds: float) -> None:
-        await trusted.ask_besides(
+    async def _ask_others_for_protocol(self, recipient: RemoteNode, seconds: float) -> set[str]:
+        return await trusted.ask_besides(
             self._session,
             self._session.member_of(recipient.endpoint),
             lambda node, left: self._ask_protocol(node, Deadline(left), left, catches_up=False),

@@ -6,7 +6,8 @@ is the word of the own member's node, or else of so many members that one of the
 Public samples must get through a single node, though. So one member's lone word lets them go out if
 no other member answers, and neither another member nor the user has ever told of protocol 3.
 Refusing would not stop that member from denying the protocol, and demanding a proof of it would
-make the writes of released programs depend on certification.
+make the writes of released programs depend on certification. The client warns instead, also if that
+member denies the protocol.
 """
 
 import asyncio
@@ -36,7 +37,7 @@ _TOO_FEW: Final = (
     " this client needs your member's node, or those of several others"
 )
 _LONE_WORD: Final = (
-    "only {} says which series are private, and could lie to get their samples."
+    "only {} which series are private, and could lie to get their samples."
     " Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes."
 )
 _OTHERS_SECONDS_MIN: Final = 0.25
@@ -89,10 +90,11 @@ async def ask_besides(
     member: str,
     call: Callable[[RemoteNode, float], Awaitable[object]],
     seconds: float,
-) -> bool:
+) -> set[str]:
     """Calls as many members as must agree with one, and all others if one of them fails.
 
-    Returns whether any answered, in a part of `seconds`. Nodes that have just failed are left out.
+    Returns that one and those that answered in a part of `seconds`. Nodes that have just failed are
+    left out.
     """
     answered, enough = {member}, _enough_members(session)
 
@@ -112,7 +114,7 @@ async def ask_besides(
     for group in (nodes[: enough - 1], nodes[enough - 1 :]):
         if len(answered) < enough:
             await asyncio.gather(*map(ask, group))
-    return len(answered) > 1
+    return answered
 
 
 async def trusted_answers[Answer](
@@ -146,7 +148,7 @@ async def trusted_answers[Answer](
             if session.is_own(node.endpoint):
                 return [answer]
             if session.member_of(node.endpoint) == lone and not is_protocol_3_confirmed(session):
-                _warn_of_lone_word(session, recipient)
+                warn_if_too_few(session, {lone} if recipient else set())
                 return [answer]
             alike = votes.setdefault(substance(answer), {})
             alike[session.member_of(node.endpoint)] = answer
@@ -174,18 +176,21 @@ async def _lone_member(
     if not session.has_protocol_3 or is_protocol_3_confirmed(session):
         return None
     [member] = session.reporters.members
-    if await ask_besides(session, member, ask, deadline.remaining):
+    if len(await ask_besides(session, member, ask, deadline.remaining)) > 1:
         return None
     if recipient and session.member_of(recipient.endpoint) != member:
         raise LedgerError(Code.CONNECTION_LOST, _TOO_FEW)
     return member
 
 
-def _warn_of_lone_word(session: Session, recipient: RemoteNode | None) -> None:
-    if recipient and not session.has_warned_of_lone_word:
-        session.has_warned_of_lone_word, member = True, session.member_of(recipient.endpoint)
-        finding = Finding("PRIVACY_UNCONFIRMED", _LONE_WORD.format(member), member=member)
-        warn([finding], may_raise=False)
+def warn_if_too_few(session: Session, members: set[str]) -> None:
+    """Warns once if samples go out on the word of other members that could all be lying."""
+    if session.has_warned_of_lone_word or (session.identity and session.identity.member in members):
+        return
+    if 0 < len(members) < _enough_members(session):
+        session.has_warned_of_lone_word, who = True, " and ".join(sorted(members))
+        text = _LONE_WORD.format(f"{who} {'say' if len(members) > 1 else 'says'}")
+        warn([Finding("PRIVACY_UNCONFIRMED", text, member=min(members))], may_raise=False)
 
 
 def _enough_members(session: Session) -> int:

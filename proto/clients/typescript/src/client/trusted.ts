@@ -19,7 +19,7 @@ const TOO_FEW =
   "too few members' nodes agree on who may get the samples; " +
   "this client needs your member's node, or those of several others";
 const LONE_WORD =
-  "says which series are private, and could lie to get their samples. " +
+  "which series are private, and could lie to get their samples. " +
   "Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes.";
 
 /** Returns the answer that counts. Two answers agree if their JSON is the same. */
@@ -55,9 +55,11 @@ export async function trustedAnswer<T>(
   for (const group of [own ? [own] : [], others.slice(0, enough), others.slice(enough), spared]) {
     if (group === spared && takesLoneWord(session, recipient, [...votes.values()])) {
       const lone = (await replies.get(recipient)) as T;
-      if (session.reporters.members.size && session.warnsOfLoneWord) {
+      // Also if they deny protocol 3: that could be their lie.
+      if (session.warnsOfLoneWord) {
         session.warnsOfLoneWord = false;
-        warn(`only ${recipient.member} ${LONE_WORD}`);
+        const members = [...votes.values()].flatMap((each) => [...each]).sort();
+        warn(`only ${members.join(" and ")} ${members.length > 1 ? "say" : "says"} ${LONE_WORD}`);
       }
       // Silent nodes make the recipient look late. The next write must not start at them.
       for (const node of session.nodes.all.filter(isSpared)) session.nodes.demote(node);
