@@ -17,13 +17,19 @@ _DEADLINE_S = 240
 
 
 class NodeOpcua:
-    """Installs the server in a new folder. It runs within `with`, which may be entered again."""
+    """Installs the server in a new folder. It runs within `with`, which may be entered again.
 
-    def __init__(self, folder: Path, machines: int) -> None:
+    With a `lead`, it pauses so many ticks after those that were let pass. So a connector catches up
+    on a busy machine too.
+    """
+
+    def __init__(self, folder: Path, machines: int, lead: int | None = None) -> None:
         self.address, self._machines = f"opc.tcp://{free_address()}", machines
         self._folder = shutil.copytree(Path(__file__).with_name("node_opcua_server"), folder)
         options = ["--no-package-lock", "--no-audit", "--no-fund", "--ignore-scripts", "--silent"]
         subprocess.run(["npm", "install", *options], cwd=folder, check=True, timeout=_DEADLINE_S)
+        self._lead = lead
+        self._allow(0)
 
     def __enter__(self) -> Self:
         words = ["node", "server.mjs", self.address.rpartition(":")[2], str(self._folder)]
@@ -59,6 +65,7 @@ class NodeOpcua:
 
     def let_pass(self, ticks: int) -> None:
         last = len(self.ticks_us()) + ticks
+        self._allow(last)
         self._until(lambda: len(self.ticks_us()) >= last)
 
     def hold_still(self) -> None:
@@ -77,6 +84,10 @@ class NodeOpcua:
         newest_us = self.ticks_us()[-1]
         self._until(has_all)
         return newest_us
+
+    def _allow(self, last: int) -> None:
+        if self._lead is not None:
+            (self._folder / "last").write_text(str(last + self._lead))
 
     def _output(self) -> str:
         return (self._folder / "log").read_text()

@@ -26,7 +26,7 @@ MACHINES = 50
 def server(tmp_path) -> NodeOpcua:
     if shutil.which("node") is None or shutil.which("npm") is None:
         pytest.skip("node or npm is not installed")
-    return NodeOpcua(tmp_path / "server", MACHINES)
+    return NodeOpcua(tmp_path / "server", MACHINES, lead=6)
 
 
 def proposed_settings(site, server: NodeOpcua, metrics: str, folder: Path) -> Path:

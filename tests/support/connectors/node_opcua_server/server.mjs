@@ -2,11 +2,13 @@
 // Each machine has 100 variables, which all change each second: to 100 * tick + their number.
 // v0 has no history, v1 one of two values, and the others one that lasts as long as this process.
 // Each tick is first appended to FOLDER/record as "tick milliseconds". SIGUSR2 ends the ticks.
+// If there is a file FOLDER/last, the ticks pause at the number that it holds.
 import fs from "node:fs";
 import * as opcua from "node-opcua";
 
 const [port, folder, machines] = process.argv.slice(2);
 const record = `${folder}/record`;
+const lastFile = `${folder}/last`;
 const certificates = (name) =>
   new opcua.OPCUACertificateManager({
     rootFolder: `${folder}/${name}`,
@@ -60,7 +62,8 @@ function change() {
   tick++;
 }
 change();
-const ticks = setInterval(change, 1000);
+const last = () => (fs.existsSync(lastFile) ? Number(fs.readFileSync(lastFile, "utf8")) : Infinity);
+const ticks = setInterval(() => tick < last() && change(), 1000);
 process.on("SIGUSR2", () => {
   clearInterval(ticks);
   console.log("still");
