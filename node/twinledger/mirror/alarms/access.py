@@ -7,12 +7,13 @@ A mirror reads without a rule's rights. So if a rule is *guarded*, which means t
 to read, an alarm that the ledger has not fired is only for the readers of its inputs too.
 """
 
+from collections import Counter
 from functools import partial
 from typing import Final
 
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.episodes.alarm_rows import Alarm
-from twinledger.mirror.episodes.losses import hidden_overhangs, possibly_used
+from twinledger.mirror.episodes.losses import hidden_overhangs, holes, possibly_used
 from twinledger.mirror.episodes.sources import Inputs, Source, inputs_of
 from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.episodes.tracks import condition_of
@@ -87,13 +88,17 @@ def sees_private(view: View, row: Alarm, head: Head) -> bool:
     if row.height > view.newest_height or not reads_event(view, row):
         return False
     inputs = inputs_for(view, row.twin_id, row.rule, row.rule_version)
-    lost = (
-        period
-        for it in inputs.sources
-        for period in (*possibly_used(view, it.bound), *_overhangs(view, it, head))
-    )
     return (
         reads_inputs(view, row.twin_id, inputs)
         and any(it.bound for it in inputs.sources)
-        and not any(row.rests_on(from_us, to_us) for from_us, to_us, _ in lost)
+        and not any(_rests_on_unreadable(view, row, it, head) for it in inputs.sources)
+    )
+
+
+def _rests_on_unreadable(view: View, row: Alarm, source: Source, head: Head) -> bool:
+    used = Counter(it[:2] for it in possibly_used(view, source.bound))
+    # Two bindings can have one period, and the mirror may have lost only one of them.
+    left_out = used.keys() - (used - Counter(holes(view, source.bound, head) if used else ()))
+    return any(row.rests_on(*it, left_out) for it in used) or any(
+        row.rests_on(*it[:2]) for it in _overhangs(view, source, head)
     )

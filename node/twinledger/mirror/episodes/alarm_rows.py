@@ -2,7 +2,7 @@
 # ruff: noqa: S608 - only constants become part of a statement
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 from operator import attrgetter
@@ -146,9 +146,14 @@ class Alarm(NamedTuple):
         """Whether it has become an alarm, and no readings refute it."""
         return self.state != AlarmState.PENDING and self.verdict != Verdict.UNFOUNDED
 
-    def rests_on(self, from_us: int, to_us: int) -> bool:
-        """Returns whether the samples of a period may have a part in it, or in its figures."""
-        return self.basis_us < to_us and from_us < self.reach_us
+    def rests_on(self, from_us: int, to_us: int, holes: Container[tuple[int, int]] = ()) -> bool:
+        """Returns whether the samples of a period may have a part in it, or in its figures.
+
+        A total around one of the `holes` was made without it.
+        """
+        is_around = self.kind == Kind.TOTAL and self.basis_us < from_us and to_us < self.reach_us
+        is_without = is_around and (from_us, to_us) in holes
+        return self.basis_us < to_us and from_us < self.reach_us and not is_without
 
 
 def _news(alarm: Alarm) -> object:

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.series.gaps import GapKind, omission_gap
@@ -32,6 +33,11 @@ class Overhang(NamedTuple):
     def is_after(self, height: int, time_us: int) -> bool:
         """Returns whether it was lost after a block and a time. The time 0 is before all losses."""
         return height < self.height or time_us < max(self.expired_us, 1)
+
+    def is_unchecked(self, head: Head) -> bool:
+        """Returns whether it may have been lost after a store last looked for losses."""
+        # A step reads the clock after it has opened its view, so a head can be ahead of its check.
+        return self.is_after(head.height, head.time_us - HOUR_US)
 
 
 def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
@@ -61,17 +67,33 @@ def _may_have_used(view: View, it: SeriesBinding) -> bool:
     return view.lake_access is None or is_holder(it.readers, view.lake_access.member)
 
 
+def holes(view: View, series: Bound | None, head: Head) -> list[tuple[int, int]]:
+    """Returns the periods that the mirror had wholly lost when a store last looked for losses.
+
+    A total around one of them was made without it.
+    """
+    return [
+        period[:2]
+        for it, period in (_losses(view, series) if series else ())
+        if (overhang := _lost_overhang(view, it)) and not overhang.is_unchecked(head)
+    ]
+
+
 def lost_overhangs(view: View, series: Bound) -> Iterator[Overhang]:
     """Yields the overhangs whose samples the mirror may have used, and may keep no longer."""
+    return filter(None, (_lost_overhang(view, it) for it in series.bindings))
+
+
+def _lost_overhang(view: View, it: SeriesBinding) -> Overhang | None:
     member = view.lake_access.member if view.lake_access else ""
-    for it in (each for each in series.bindings if each.ended and member):
-        if height := it.lost_by(member):
-            yield Overhang(it.to_us, _end_us(it), _why_hidden(it), height)
-        elif it.is_held_by(member) and (
-            to_us := _end_of_expired_us(view, it, it.to_us, _end_us(it))
-        ):
-            expired_us = ((to_us - 1) // DAY_US + it.keep_days + 1) * DAY_US
-            yield Overhang(it.to_us, to_us, EXPIRED, expired_us=expired_us)
+    if not (it.ended and member):
+        return None
+    if height := it.lost_by(member):
+        return Overhang(it.to_us, _end_us(it), _why_hidden(it), height)
+    if it.is_held_by(member) and (to_us := _end_of_expired_us(view, it, it.to_us, _end_us(it))):
+        expired_us = ((to_us - 1) // DAY_US + it.keep_days + 1) * DAY_US
+        return Overhang(it.to_us, to_us, EXPIRED, expired_us=expired_us)
+    return None
 
 
 def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:

@@ -5,10 +5,9 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, delete, insert, select, true, update
 
-from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
-from twinledger.mirror.episodes.losses import possibly_used
+from twinledger.mirror.episodes.losses import holes, possibly_used
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import block_time_us, inputs_of
 from twinledger.mirror.episodes.stores import Head
@@ -66,8 +65,6 @@ def erase_former(
         The deleted alarms that other samples may still bear out.
     """
     doubtful: list[Alarm] = []
-    # A step reads the clock after it has opened its view, so a head can be ahead of its last check.
-    checked = head.height, head.time_us - HOUR_US
     only = {"twin_id": track.twin_id, "rule": track.rule} if track else {}
     stored, present = (
         select(it.c.twin_id, it.c.rule, it.c.rule_version).filter_by(**only)
@@ -79,15 +76,12 @@ def erase_former(
         if inputs.doubt_us == END_US:  # it has too many sources to list them
             store.execute(delete(episode_schema.alarms).filter_by(**key))
         for source in inputs.sources:
-            new = [it for it in source.overhangs if it.is_after(*checked)]
-            old_ends = [it.from_us for it in source.overhangs if it not in new]
             used = possibly_used(view, source.bound)
             used += (it for it in source.lost if (*it, source.column) in just_lost)
             if lost := [it[:2] for it in used]:
-                holes = [it for it in lost if any(it[0] < end <= it[1] for end in old_ends)]
-                gone = _erase_alarms(store, key, lost, holes=holes)
+                gone = _erase_alarms(store, key, lost, holes=holes(view, source.bound, head))
                 doubtful += (it for it in gone if _has_rest(it, lost))
-            for it in new:
+            for it in (it for it in source.overhangs if it.is_unchecked(head)):
                 doubtful += _erase_alarms(store, key, [it[:2]], it.height or END_US)
     return doubtful
 
@@ -103,21 +97,13 @@ def _erase_alarms(
     height: int = END_US,
     holes: Sequence[tuple[int, int]] = (),
 ) -> list[Alarm]:
-    """Returns what it deletes. It leaves those that were raised after a block.
-
-    `holes` are those of the periods that were lost earlier. A total around one was made without it.
-    """
-
-    def rests_on(it: Alarm, period: tuple[int, int]) -> bool:
-        is_around = it.kind == Kind.TOTAL and it.basis_us < period[0] and period[1] < it.reach_us
-        return it.rests_on(*period) and not (is_around and period in holes)
-
+    """Returns what it deletes. It leaves those that were raised after a block."""
     alarms, end_us = episode_schema.alarms, max(it[1] for it in periods)
     query = (
         select(alarms).filter_by(**key).where(alarms.c.basis_us < end_us, alarms.c.height <= height)
     )
     rows = map(Alarm._make, store.execute(query))
-    gone = [it for it in rows if any(rests_on(it, each) for each in periods)]
+    gone = [it for it in rows if any(it.rests_on(*each, holes) for each in periods)]
     bulk.delete(store, alarms, [(it.alarm_id,) for it in gone])
     return gone
 

@@ -294,7 +294,8 @@ def test_a_loss_in_the_newest_versions_series_leaves_the_alarms_of_another_serie
         assert knows(it, UTILITY)
 
 
-def test_a_replaced_versions_total_returns_without_its_middle_and_then_without_its_start(tmp_path):
+@pytest.mark.parametrize("is_replaced", [False, True], ids=["newest version", "replaced"])
+def test_a_total_returns_without_its_middle_and_then_without_its_start(tmp_path, is_replaced):
     with closing(Carried(tmp_path, UTILITY, keep_days=10)) as it:
 
         def wait(minutes):
@@ -307,10 +308,14 @@ def test_a_replaced_versions_total_returns_without_its_middle_and_then_without_i
             start = now(it) + 30
             wait(120)
             it.log([(start, 4.0), (start + 1, peak), (start + 1 + minutes, 4.0)])
-        replace_rule(it, "heat")
+        if is_replaced:
+            replace_rule(it, "heat")
         assert knows(it, UTILITY)
-        wait(7 * DAY)
+        it.append(time_us=at(now(it) + 7 * DAY))
+        assert not knows(it, UTILITY, settles=False)
         assert not is_stored(it)
+        (total,) = ask(it, queries.page).items
+        assert (total.episode.peak, total.episode.held_us) == (30.0, 50 * MINUTE_US)
         around = it.alarms()
         wait(DAY)
         assert it.alarms() == around  # it is not made again every day
