@@ -150,12 +150,14 @@ class Origin(NamedTuple):
     """A series' table: its name in a package under --combine apart, its sheet and its headers.
 
     `names_sensor` says that a column names its only sensor, and no option chooses the series.
+    `rows_name_sensors` says that each row's sensor is a part of its series' name.
     """
 
     label: str = ""
     sheet: str = ""
     headers: frozenset[str] = frozenset()
     names_sensor: bool = False
+    rows_name_sensors: bool = False
 
 
 NO_AFFIXES: Final = Affixes()

@@ -1,6 +1,10 @@
 """Sources that gain a sensor between two imports, and parts that several tables count."""
 
 import io
+import json
+import re
+import shlex
+import warnings
 from pathlib import Path
 from uuid import uuid4
 
@@ -8,6 +12,7 @@ import pytest
 import xlsxwriter
 
 from tests.support.ledger.refusals import refused
+from twinledger.client import LedgerWarning
 from twinledger.ledger.errors import Code
 from twinledger.ledger.escapes import path_name
 
@@ -303,3 +308,100 @@ def test_a_named_sensor_continues_a_plain_series_only_with_evidence_or_on_reques
     assert not any(site.plan(it).refusals for it in (same.options, {"column": "Temp"}))
     series = site.run(apart.options)
     assert (series["Temp"], series[f"{second}/Temp"]) == ([1, 2, 3], [7, 8])
+
+
+def titled(serial, day, value, header="time,Temp", cells=""):
+    return [f"Serial Number: {serial}", header, f"2026-03-0{day}T08:00Z,{cells}{value}"]
+
+
+def in_column(sensor, day, value):
+    return titled("", day, value, "time,Sensor,Temp", f"No {sensor},")[1:]
+
+
+def on_one_site(serial, day, value):
+    return titled(serial, day, value, "time,Site,Temp", "Lab,")
+
+
+def by_quantity(serial, day, value):
+    return titled(serial, day, value, "time,Parameter,value", "Temp,")
+
+
+def advised_renames(warning):
+    return [shlex.split(it)[0] for it in re.findall(r"--rename ('.*?')", warning)]
+
+
+@pytest.mark.parametrize(
+    ("table", "options", "prefix"),
+    [
+        (titled, {}, "{}/"),
+        (in_column, {"column": "Temp"}, "No {}/"),
+        (on_one_site, {"column": "Temp"}, "{}/Lab/"),
+        (by_quantity, {"series_column": "Parameter"}, "{}/"),
+    ],
+)
+def test_a_sensor_that_continues_a_plain_series_unasked_is_warned_of_until_an_option_decides(
+    site, table, options, prefix
+):
+    site.run(options, a=table(101, 1, 4))
+    plan = site.plan(options, a=table(101, 2, 5))
+    (warning,) = plan.warnings
+    assert (warning.code, plan.new.samples, plan.refusals) == ("SENSOR_UNCERTAIN", 1, ())
+    assert "101" in warning.fields["sensor"]
+    same = options | {"rename": advised_renames(warning)[0]}
+    assert not site.plan(same).warnings
+    site.run(same)
+
+    (warning,) = site.plan(options, a=table(202, 3, 40)).warnings
+    apart = options | {"rename": advised_renames(warning)[1]}
+    assert not site.plan(apart).warnings
+    site.run(apart)
+
+    assert not site.plan(same, a=table(303, 4, 70)).warnings
+    assert site.run(same) == {
+        "Temp": [4, 5],
+        f"{prefix.format(202)}Temp": [40],
+        f"{prefix.format(303)}Temp": [70],
+    }
+
+
+def test_a_meter_with_a_day_in_each_row_is_warned_of_too(site):
+    def day(serial, number):
+        hours = ",".join(f"{it:02}:00" for it in range(24))
+        return [f"Meter ID: {serial}", f"Date,{hours}", f"2026-03-0{number}" + ",7" * 24]
+
+    site.run(options := {"zone": "UTC", "series": "kWh"}, a=day(101, 1))
+    (warning,) = site.plan(options, a=day(202, 2)).warnings
+    assert site.run(options | {"rename": advised_renames(warning)[1]}).keys() == {"kWh", "202/kWh"}
+
+
+def test_no_sensor_is_warned_of_where_the_ledger_the_rows_or_an_option_leave_no_doubt(site):
+    first = titled(101, 1, 4)
+    assert not site.plan({}, a=first).warnings
+    site.run({})
+    for options, lines in [
+        ({}, first),
+        ({}, [*first, "2026-03-02T08:00Z,5"]),
+        ({}, titled(202, 2, 5)[1:]),
+        ({}, titled(202, 2, 5, "time,tag,value", "Temp,")),
+        ({"combine": "join"}, titled(202, 2, 5)),
+        (APART, titled(202, 2, 5)),
+    ]:
+        assert not site.plan(options, a=lines).warnings, (options, lines)
+
+
+def test_a_program_that_raises_warnings_still_loads_the_next_day_of_its_logger(ledger, site):
+    site.run({}, a=titled(101, 1, 4))
+    write(site.folder, a=titled(101, 2, 5))
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("error", LedgerWarning)
+        assert ledger.imports.load(site.folder, twin=site.twin).recorded.samples == 1
+    assert [it.message.finding.code for it in caught] == ["SENSOR_UNCERTAIN"]
+
+
+def test_the_command_gives_the_warning_about_a_sensor_to_people_and_to_scripts(command, file):
+    words = "import", file(*titled(101, 1, 4)), "--twin", "fridge", "-y"
+    command(*words)
+    file(*titled(202, 2, 40))
+    assert "Warning: The file names the sensor '202'" in command(*words, "--dry-run").stdout
+    (finding,) = json.loads(command(*words, "--json").stdout)["findings"]
+    assert (finding["code"], finding["fields"]["sensor"]) == ("SENSOR_UNCERTAIN", "202")

@@ -157,7 +157,7 @@ def import_files(
     if result is not None and result.rejections and refused:
         _list_rows(plan, refused)
     if wants_json():
-        print_json({"plan": plan, "result": result} | warnings_json([]))
+        print_json({"plan": plan, "result": result} | warnings_json(plan.warnings))
     elif result is not None:
         _print_result(result)
     else:

@@ -88,6 +88,9 @@ class StagedSeries:
     affixes: Affixes = NO_AFFIXES
     former_affixes: tuple[Affixes, ...] = ()
     sensor_affixes: Affixes | None = None
+    sensor: str = ""
+    needs_sensor_choice: bool = False
+    """Whether a doubt about its sensor stops the import. See `Origin.names_sensor`."""
     name: str = ""
     fuller_names: dict[str, Affixes] = field(default_factory=dict)
     was_private: bool = False
@@ -335,6 +338,8 @@ class Staging:
             series = self.series[key] = StagedSeries(len(self.series), *key, position)
             series.name, series.affixes = run.series, run.affixes
             series.former_affixes, series.sensor_affixes = run.former_affixes, run.sensor_affixes
+            series.sensor = " ".join(name for _, name in run.sensor)
+            series.needs_sensor_choice = run.origin.names_sensor
         file = self._file_numbers.setdefault((run.file, run.unit), len(self.files))
         if file == len(self.files):
             self.files.append(run.file)

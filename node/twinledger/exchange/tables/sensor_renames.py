@@ -101,12 +101,12 @@ class _Namer:
         for form in forms if self._rules else ():
             if new := self._rules.get(str(form)):
                 return _Names(form.exchanged(form.around(bare), new), form, pattern=str(form))
+        with_sensor = None if combine else _of_only_sensor(own, bare, sensor, origin)
         if self._rules and str(own) in self._taken and combine != "join":
-            own = (*_with_sensor(own, bare, sensor), by_table[0] if combine else own)[0]
+            fallback = by_table[0] if combine else own
+            own, with_sensor = with_sensor or (*_with_sensor(own, bare, sensor), fallback)[0], None
         named = ((it.around(bare), it) for it in forms if it not in (own, affixes))
         fuller = tuple(it for it in named if it[0] not in origin.headers)
-        is_open = origin.names_sensor and not combine and own == affixes
-        with_sensor = next(iter(_with_sensor(own, bare, sensor)), None) if is_open else None
         return _Names(own.around(bare), own, self._former(own), fuller, with_sensor)
 
     def _with_table(
@@ -135,6 +135,16 @@ class _Namer:
         forms = [Affixes((*compress(before, it),), end) for it in choices for end in (after, "")]
         forms += [NO_AFFIXES, *(self._rules[it] for it in map(str, forms) if it in self._rules)]
         return tuple({str(it): it for it in forms if str(it) != str(affixes)}.values())
+
+
+def _of_only_sensor(affixes: Affixes, bare: str, sensor: _Sensor, origin: Origin) -> Affixes | None:
+    """Returns the affixes that would show whose series it is, if the table says so elsewhere."""
+    if not origin.names_sensor:
+        if origin.rows_name_sensors or not sensor:
+            return None
+        if serial := dict(sensor).get(""):  # a column such as Site may be the same for many
+            affixes = affixes.with_prefix(f"{serial}/")
+    return (*_with_sensor(affixes, bare, sensor), affixes)[0]
 
 
 def _with_sensor(affixes: Affixes, bare: str, sensor: _Sensor) -> list[Affixes]:

@@ -15,15 +15,18 @@ from functools import cache
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.client.importing.comparison import Comparison, identity
+from twinledger.client.importing.findings import SENSOR_UNCERTAIN
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.samples.recorded_hours import RecordedHours, start_of, windows
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries, in_order_of_time
+from twinledger.client.plans.consequences.cache import first_few
 from twinledger.client.reading.series.corrected_hours import sample_identity
 from twinledger.exchange.records import Affixes, advising
 from twinledger.exchange.tables.table import quoted
 from twinledger.files import shells
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name
 
@@ -92,19 +95,38 @@ async def find_second_names(comparison: Comparison, recorded: RecordedHours) -> 
 async def _of_unknown_sensors(
     comparison: Comparison, search: "_Search", others: _Refusals
 ) -> _Refusals:
-    """Refuses a named sensor that would continue series with which it has no time in common."""
+    """Refuses a named sensor that would continue series with which it has no time in common.
+
+    A table that release 1.1.0 imported unasked gets a warning instead, once for all its twins.
+    """
+    warnings: dict[str, Finding] = {}
     sensors, refusals = defaultdict[tuple[str, str], list[StagedSeries]](list), _Refusals()
     for key, series in comparison.staging.series.items():
         if series.sensor_affixes and key in search.known and series.number not in others:
             sensors[series.twin_id, str(series.sensor_affixes)].append(series)
     for (_, form), own in sensors.items():
-        if not await search.has_common_times(own):
-            rule = f"{form}={own[0].affixes}"
-            comparison.remedies.offer(_UNKNOWN_SENSOR, "own_rename", [f"{form}={form}"])
+        if form in warnings or await search.has_common_times(own):
+            continue
+        rule, apart = f"{form}={own[0].affixes}", f"{form}={form}"
+        if own[0].needs_sensor_choice:
+            comparison.remedies.offer(_UNKNOWN_SENSOR, "own_rename", [apart])
             comparison.remedies.offer(_UNKNOWN_SENSOR, "former_rename", [rule])
             detail = f"if {own[0]} is of this sensor, add --rename {shells.quoted(rule)}"
             refusals |= {each.number: (_UNKNOWN_SENSOR, detail) for each in own}
+        else:
+            warnings[form] = _warning(own[0], rule, apart)
+    comparison.warnings += first_few(warnings.values())
     return refusals
+
+
+def _warning(series: StagedSeries, rule: str, apart: str) -> Finding:
+    text = (
+        f"The file names the sensor {quoted(series.sensor)}, but {series} may be of another. To"
+        f" continue that series, add --rename {shells.quoted(rule)}; to keep the sensor apart, add"
+        f" --rename {shells.quoted(apart)}."
+    )
+    fields = {"twin": series.twin_id, "path": series.path, "sensor": series.sensor}
+    return Finding(SENSOR_UNCERTAIN, text, options="rename", **fields)
 
 
 def _by_period(matches: list[_Match]) -> list[list[_Match]]:

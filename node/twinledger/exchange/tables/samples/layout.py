@@ -24,9 +24,16 @@ from twinledger.exchange.tables.headings.titles import (
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.samples.other_times import check_other_times
 from twinledger.exchange.tables.samples.qualities import take_quality
-from twinledger.exchange.tables.samples.sensors import STATE, VALUE, SensorSearch, ask_for_sensors
+from twinledger.exchange.tables.samples.sensors import (
+    QUANTITY,
+    STATE,
+    VALUE,
+    SensorSearch,
+    ask_for_sensors,
+)
 from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
 from twinledger.exchange.tables.time_headers import words
+from twinledger.exchange.tables.times.intervals import LongTable
 from twinledger.exchange.tables.times.time_choice import take_times
 from twinledger.exchange.tables.times.time_parts import time_option
 from twinledger.inputs.dates import looks_like_time
@@ -151,6 +158,14 @@ def names_its_sensor(layout: Layout, mapping: TableMapping) -> bool:
         header and (kind_of(name) is Kind.WORD or _OF_NUMBERED_SENSORS.fullmatch(folded(header)))
         for header, name in layout.sensor
     )
+
+
+def rows_name_sensors(table: Table, layout: Layout) -> bool:
+    """Returns `Origin.rows_name_sensors`. A column such as Parameter names only quantities."""
+    if isinstance(table, LongTable):  # its column of series is not the file's
+        return any(each.groups for each in table.affixes.values())
+    keys = {layout.series, *layout.groups} - {*layout.units.values()}
+    return any(it is not None and not QUANTITY.fullmatch(words(table.header[it])) for it in keys)
 
 
 def _read_titles(table: Table, columns: Columns, layout: Layout) -> None:

@@ -32,7 +32,11 @@ from twinledger.exchange.tables.cells import (
 from twinledger.exchange.tables.columns import is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.row_counts import SampleRows
-from twinledger.exchange.tables.samples.layout import find_layout, names_its_sensor
+from twinledger.exchange.tables.samples.layout import (
+    find_layout,
+    names_its_sensor,
+    rows_name_sensors,
+)
 from twinledger.exchange.tables.samples.reshaping import reshaped
 from twinledger.exchange.tables.samples.series import SeriesKey, SeriesTypes, picked
 from twinledger.exchange.tables.surveys import Style
@@ -95,7 +99,9 @@ class SampleReader:
         self._table, self._mapping, self._tags = table, mapping, tags
         self._is_one_series = one_series is not None
         self.layout = layout = find_layout(table, first, mapping, doubts, one_series)
-        self._origin = Origin("", sheet, headers, names_its_sensor(layout, mapping))
+        self._origin = Origin(
+            "", sheet, headers, names_its_sensor(layout, mapping), rows_name_sensors(table, layout)
+        )
         if not layout.times:
             raise doubts.error()
         self.times = TimeReader(

@@ -37,7 +37,7 @@ VALUE: Final = lazy_pattern(
     r"|state|(mess)?wert|valeur|valor|valore|waarde|varde|wartosc|hodnota|deger|arvo)"
 )
 _ID: Final = r"(id|no|nr|num|number|nummer|name|code|ref|reference|serial|identifier)"
-_QUANTITY: Final = lazy_pattern(
+QUANTITY: Final = lazy_pattern(
     r"(parameter|param|parametre|parametro|metric|variable|var|field|measure|quantity|pollutant"
     rf"|polluant|element|entity|signal|messgrosse|grandeur|datatype|characteristic|obis"
     rf"|(obis )?kennzahl)( ?{_ID})?"
@@ -162,7 +162,7 @@ class SensorSearch:
         self._ids = {
             index
             for index, header in headers.items()
-            if _NUMBERING.fullmatch(header) or _QUANTITY.fullmatch(header)
+            if _NUMBERING.fullmatch(header) or QUANTITY.fullmatch(header)
             if all(map(str.isalnum, columns.cells(index)))
         }
         plain = {index for index, header in headers.items() if VALUE.fullmatch(header)}
@@ -225,7 +225,7 @@ class SensorSearch:
         )
 
     def _is_quantity(self, index: int) -> bool:
-        return bool(_QUANTITY.fullmatch(self._headers[index]))
+        return bool(QUANTITY.fullmatch(self._headers[index]))
 
     def _is_named(self, index: int) -> bool:
         """Returns whether a header speaks of sensors: "weather station", but not "file name"."""

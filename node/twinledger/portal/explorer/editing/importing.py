@@ -257,7 +257,8 @@ class _ImportPage:
         plan, obstacle = planned.plan, planned.obstacle
         causes = [each.cause for each in (*plan.refusals, *plan.conflicts)]
         deciding = _DECIDING.get(obstacle.code, []) if obstacle else []
-        advised = [it for each in (*causes, *plan.notes) for it in advised_options(each)]
+        messages = (*causes, *plan.notes, *plan.warnings)
+        advised = [it for each in messages for it in advised_options(each)]
         is_listed = obstacle and obstacle.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT)
         if obstacle and (options := advised_options(obstacle)) == ["on_conflict"]:
             is_listed, deciding = False, options  # it is about a building model as a whole
