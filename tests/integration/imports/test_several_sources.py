@@ -13,6 +13,7 @@ import xlsxwriter
 
 from tests.support.ledger.refusals import refused
 from twinledger.client import LedgerWarning
+from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.escapes import path_name
 
@@ -405,3 +406,31 @@ def test_the_command_gives_the_warning_about_a_sensor_to_people_and_to_scripts(c
     assert "Warning: The file names the sensor '202'" in command(*words, "--dry-run").stdout
     (finding,) = json.loads(command(*words, "--json").stdout)["findings"]
     assert (finding["code"], finding["fields"]["sensor"]) == ("SENSOR_UNCERTAIN", "202")
+
+
+@pytest.mark.parametrize("table", [titled, on_one_site])
+def test_a_sensor_that_continues_a_private_series_is_warned_of_too(site, ledger, table):
+    options = {"readers": ["member:utility"]}
+    ledger.submit(
+        op.create_twin(site.twin), op.bind_series(site.twin, ["Temp"], ["member:utility"])
+    )
+
+    def doubts(plan):
+        return [it for it in plan.warnings if it.code == "SENSOR_UNCERTAIN"]
+
+    first = site.plan(options, a=table(101, 1, 4))
+    assert not doubts(first)
+    ledger.imports.run(first)
+    assert not doubts(site.plan(options))
+    (warning,) = doubts(site.plan(options, a=table(202, 2, 40)))
+    apart = site.plan(options | {"rename": advised_renames(warning)[1]})
+    assert not doubts(apart)
+    ledger.imports.run(apart)
+    assert [*ledger.twins.samples(site.twin, "Temp").values] == [4]
+
+
+def test_the_choice_for_a_logger_on_a_site_does_not_hold_for_another_logger_there(site):
+    site.run({}, a=on_one_site(101, 1, 4))
+    (refusal,) = site.plan({}, a=on_one_site(101, 2, 5)).refusals
+    site.run(same := {"rename": advised_renames(str(refusal))[0]})
+    assert site.run(same, a=on_one_site(202, 3, 40)) == {"Temp": [4, 5], "202/Lab/Temp": [40]}

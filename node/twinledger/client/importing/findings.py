@@ -16,8 +16,6 @@ _VALUE_LENGTH_MAX: Final = 60
 
 TWIN_REFUSED: Final = "a twin that it needs is refused"
 """This cause only follows from others, so it is listed last."""
-SENSOR_UNCERTAIN: Final = "SENSOR_UNCERTAIN"
-"""This warning is never raised: a correct program that imports one logger's days meets it."""
 
 
 class Problems:

@@ -8,7 +8,6 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.importing.findings import SENSOR_UNCERTAIN
 from twinledger.client.importing.plan import (
     Choices,
     ImportPlan,
@@ -159,7 +158,7 @@ class Imports:
         warn(findings(Code.IMPORT_REFUSED, (f"Refused: {each}" for each in plan.refusals)))
         warn(findings(Code.IMPORT_CONFLICT, (f"Conflict: {each}" for each in plan.conflicts)))
         for each in plan.warnings:  # a count of further warnings must not raise in their place
-            warn([each], may_raise=each.code not in (SENSOR_UNCERTAIN, "MORE_FINDINGS"))
+            warn([each], may_raise=each.code != "MORE_FINDINGS")
         progress = options.get("progress")
         result = await self.run(plan, progress=progress, timeout_seconds=timeout_seconds)
         rejections = (f"Rejected: {each}" for each in result.rejections)

@@ -287,7 +287,7 @@ class Planner:
         recorded = RecordedHours(
             comparison, self._session, self._reads, state.protocol_in_force > 1
         )
-        second_names = await find_second_names(comparison, recorded)
+        second_names = await find_second_names(comparison, recorded, private)
         samples = SampleComparison(comparison, recorded, note, second_names, private)
         for series in staging.series.values():
             await samples.add(series)

@@ -139,11 +139,10 @@ class _Namer:
 
 def _of_only_sensor(affixes: Affixes, bare: str, sensor: _Sensor, origin: Origin) -> Affixes | None:
     """Returns the affixes that would show whose series it is, if the table says so elsewhere."""
-    if not origin.names_sensor:
-        if origin.rows_name_sensors or not sensor:
-            return None
-        if serial := dict(sensor).get(""):  # a column such as Site may be the same for many
-            affixes = affixes.with_prefix(f"{serial}/")
+    if not origin.names_sensor and (origin.rows_name_sensors or not sensor):
+        return None
+    if serial := dict(sensor).get(""):  # a column such as Site may be the same for many
+        affixes = affixes.with_prefix(f"{serial}/")
     return (*_with_sensor(affixes, bare, sensor), affixes)[0]
 
 

@@ -16,10 +16,12 @@ from twinledger.client.delivery.private.choosing import Chooser
 from twinledger.client.delivery.private.oversights import begins_in_public
 from twinledger.client.delivery.private.sorting import Sorter
 from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Privacy, audience
+from twinledger.client.private_series.reading import latest
 from twinledger.client.reading.series.corrected_hours import FormerSamples
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.samples import Samples, checked_samples
@@ -67,6 +69,7 @@ class PrivatePlan:
         self._known = KnownTerms(writer.session, seconds, writer.sender.co_authors, binds=True)
         self._needed: dict[Series, Binding] = {}
         self._with_new = set[Series]()
+        self._with_samples: dict[str, set[str]] = {}
         self._counts = Counter[tuple[tuple[str, ...], int]]()
 
     async def find(self, asked: Privacy) -> None:
@@ -137,6 +140,18 @@ class PrivatePlan:
     def is_bound(self, series: StagedSeries) -> bool:
         """Returns whether a series may have private samples."""
         return bool(self._terms(series).bindings)
+
+    async def has_samples(self, series: StagedSeries) -> bool:
+        """Returns whether a series has a private sample that this identity can read."""
+        twin = whole(self._comparison.existing.get(series.twin_id))
+        if not (twin and self.is_bound(series)):
+            return False
+        if twin.id not in self._with_samples:
+            with redirected(lambda _: None):
+                terms = self._writer.session, self._writer.reads, twin, self._seconds
+                samples = (await latest.with_latest(*terms, is_past=False)).private_latest
+            self._with_samples[twin.id] = {it.name for it in samples if it.time_us is not None}
+        return series.path in self._with_samples[twin.id]
 
     async def held(self, series: StagedSeries, hours: list[Hour]) -> Held:
         """Reads a bound series in the span of some sorted hours."""

@@ -12,10 +12,9 @@ from contextlib import suppress
 from dataclasses import replace
 from enum import IntEnum, auto
 from functools import cache
-from typing import Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from twinledger.client.importing.comparison import Comparison, identity
-from twinledger.client.importing.findings import SENSOR_UNCERTAIN
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.samples.recorded_hours import RecordedHours, start_of, windows
@@ -29,6 +28,9 @@ from twinledger.files import shells
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name
+
+if TYPE_CHECKING:
+    from twinledger.client.importing.samples.private import PrivatePlan
 
 _Key: TypeAlias = tuple[str, str]
 """A twin's id and a series' path."""
@@ -74,9 +76,11 @@ class _Recorded(NamedTuple):
     former: frozenset[bytes]
 
 
-async def find_second_names(comparison: Comparison, recorded: RecordedHours) -> _Refusals:
+async def find_second_names(
+    comparison: Comparison, recorded: RecordedHours, private: "PrivatePlan | None"
+) -> _Refusals:
     """Returns by their numbers the cause and detail of their refusal, and offers the remedies."""
-    search, refusals = _Search(comparison, recorded), _Refusals()
+    search, refusals = _Search(comparison, recorded, private), _Refusals()
     sensors = defaultdict[str, list[StagedSeries]](list)
     for series in comparison.staging.series.values() if search.known else ():
         for name, form in search.fuller_names(series):
@@ -97,18 +101,19 @@ async def _of_unknown_sensors(
 ) -> _Refusals:
     """Refuses a named sensor that would continue series with which it has no time in common.
 
-    A table that release 1.1.0 imported unasked gets a warning instead, once for all its twins.
+    A table that release 1.1.0 imported unasked gets a warning instead, once for all its twins. So
+    does one for private series.
     """
     warnings: dict[str, Finding] = {}
     sensors, refusals = defaultdict[tuple[str, str], list[StagedSeries]](list), _Refusals()
-    for key, series in comparison.staging.series.items():
-        if series.sensor_affixes and key in search.known and series.number not in others:
+    for series in comparison.staging.series.values():
+        if series.sensor_affixes and series.number not in others and await search.exists(series):
             sensors[series.twin_id, str(series.sensor_affixes)].append(series)
     for (_, form), own in sensors.items():
         if form in warnings or await search.has_common_times(own):
             continue
         rule, apart = f"{form}={own[0].affixes}", f"{form}={form}"
-        if own[0].needs_sensor_choice:
+        if own[0].needs_sensor_choice and any((it.twin_id, it.path) in search.known for it in own):
             comparison.remedies.offer(_UNKNOWN_SENSOR, "own_rename", [apart])
             comparison.remedies.offer(_UNKNOWN_SENSOR, "former_rename", [rule])
             detail = f"if {own[0]} is of this sensor, add --rename {shells.quoted(rule)}"
@@ -126,7 +131,7 @@ def _warning(series: StagedSeries, rule: str, apart: str) -> Finding:
         f" --rename {shells.quoted(apart)}."
     )
     fields = {"twin": series.twin_id, "path": series.path, "sensor": series.sensor}
-    return Finding(SENSOR_UNCERTAIN, text, options="rename", **fields)
+    return Finding("SENSOR_UNCERTAIN", text, options="rename", **fields)
 
 
 def _by_period(matches: list[_Match]) -> list[list[_Match]]:
@@ -178,8 +183,10 @@ class _Search:
         known: The series that the import's twins have in the ledger.
     """
 
-    def __init__(self, comparison: Comparison, recorded: RecordedHours) -> None:
-        self._staging, self._recorded = comparison.staging, recorded
+    def __init__(
+        self, comparison: Comparison, recorded: RecordedHours, private: "PrivatePlan | None"
+    ) -> None:
+        self._staging, self._recorded, self._private = comparison.staging, recorded, private
         self._naming = Naming(comparison.limits.max_path_depth)  # its names stay out of the plan
         twins = ((key, whole(each)) for key, each in comparison.existing.items())
         self.known = {(key, it.name) for key, twin in twins if twin for it in twin.series}
@@ -199,11 +206,22 @@ class _Search:
         matches = [it for each in own[0].former_affixes if (it := await self._match(own, each))]
         return max(matches, key=lambda it: sum(it.agreeing.values()), default=None)
 
+    async def exists(self, series: StagedSeries) -> bool:
+        """Returns whether the ledger has samples of a series, public or private."""
+        is_public = (series.twin_id, series.path) in self.known
+        return is_public or bool(self._private and await self._private.has_samples(series))
+
     async def has_common_times(self, own: list[StagedSeries]) -> bool:
         """Returns whether a sample is in the ledger already, or conflicts with one there."""
         for series in own:
             if await self._likeness(series) is not _Likeness.UNKNOWN:
                 return True
+            if self._private and self._private.is_bound(series):
+                for window in windows(self._staging.spool.staged(series.number, str(series))):
+                    held = await self._private.held(series, [*map(in_order_of_time, window)])
+                    times_us = {at for each in held.by_hour.values() for at, _ in each}
+                    if any(not times_us.isdisjoint(hour.times_us) for hour in window):
+                        return True
         return False
 
     def _key(self, series: StagedSeries, name: str) -> _Key:
