@@ -1,5 +1,6 @@
 """Alarms of a private series whose readers follow its twin's custody."""
 
+import sqlite3
 from contextlib import closing
 
 import pytest
@@ -12,6 +13,7 @@ from tests.support.mirror.episodes import at
 from tests.support.mirror.private_legs import Carried
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
+from twinledger.mirror.episodes.stores import FILE_NAME, private_store, read_head
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.private import latest
@@ -81,3 +83,16 @@ def test_an_earlier_unsharing_hides_nothing_of_a_later_leg_from_its_carrier(tmp_
         with it.view(MAKER.identity) as view:
             ((_, last),) = latest.merged(Moment.of(view), bindings.of_twin(view, "box"), [])
         assert last.value == 4.0
+
+
+def test_a_query_that_has_the_private_tables_open_reads_on_while_their_writer_waits(tmp_path):
+    with closing(Carried(tmp_path, UTILITY)) as it:
+        it.log(WITHIN)
+        with it.view() as view, private_store(view) as store:
+            head, file = read_head(store), view.lake_access.mirror_folder / FILE_NAME
+            with closing(sqlite3.connect(file, timeout=0)) as writer:
+                writer.execute("DELETE FROM episodes")
+                with pytest.raises(sqlite3.OperationalError, match="locked"):
+                    writer.commit()  # it now keeps new readers out
+                with private_store(view) as again:
+                    assert read_head(again) == head
