@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import warnings
 from collections.abc import Iterator
 from contextlib import ExitStack
 from types import SimpleNamespace
@@ -15,6 +16,7 @@ from tests.support.nodes.lying_node import METHODS
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import (
     LedgerError,
+    LedgerWarning,
     Operation,
     Profile,
     SyncLedger,
@@ -182,6 +184,20 @@ def test_every_writer_sends_public_samples_through_a_single_member(
     assert len(ledger.twins.samples(twin, "pulse")) == 1
     texts = [str(each.message) for each in recwarn] + caplog.messages
     assert sum("only other says which" in each for each in texts) == 1
+
+
+@in_python
+def test_a_program_that_raises_warnings_still_imports_through_a_single_member(
+    site: Site, ledger: SyncLedger, twin: str, write
+):
+    ledger.twins.create(twin)
+    with ForeignNode(site) as only, warnings.catch_warnings(record=True) as caught:
+        only.lie = deny_all
+        warnings.simplefilter("error", LedgerWarning)
+        write("import", only)
+    assert [each.message.finding.code for each in caught] == ["PRIVACY_UNCONFIRMED"]
+    ledger.linearize()
+    assert len(ledger.twins.samples(twin, "pulse")) == 1
 
 
 @in_python

@@ -11,7 +11,7 @@ from twinledger.inputs.findings import Finding
 
 _REMEMBERED_MAX: Final = 1024
 _NEVER_RAISED: Final = frozenset(
-    {"READER_LEFT_OUT", "SENSOR_UNCERTAIN", "SERIES_STAYS", "STILL_STORED"}
+    {"PRIVACY_UNCONFIRMED", "READER_LEFT_OUT", "SENSOR_UNCERTAIN", "SERIES_STAYS", "STILL_STORED"}
 )
 """Correct programs meet these, as when they share a value first and grant the right next."""
 _NOT_THE_CALLER: Final = frozenset({"twinledger", "asyncio", "contextlib"})
