@@ -434,3 +434,21 @@ def test_the_choice_for_a_logger_on_a_site_does_not_hold_for_another_logger_ther
     (refusal,) = site.plan({}, a=on_one_site(101, 2, 5)).refusals
     site.run(same := {"rename": advised_renames(str(refusal))[0]})
     assert site.run(same, a=on_one_site(202, 3, 40)) == {"Temp": [4, 5], "202/Lab/Temp": [40]}
+
+
+def test_a_warning_for_a_private_series_lets_no_other_twins_public_one_continue(site, ledger):
+    twins = private, _ = site.twin, f"{site.twin}-public"
+    ledger.submit(
+        *map(op.create_twin, twins), op.bind_series(private, ["Temp"], ["member:utility"])
+    )
+
+    def plan(sensor, day):
+        rows = (f"2026-03-0{day}T08:00Z,{it},{sensor},4" for it in twins)
+        write(site.folder, a=["time,twin,Sensor,Temp", *rows])
+        return ledger.imports.plan(site.folder, twin_column="twin")
+
+    ledger.imports.run(plan("oak", 1))
+    second = plan("elm", 2)
+    (warning,), (refusal,) = second.warnings, second.refusals
+    assert (warning.fields["twin"], second.new.samples) == (private, 1)
+    assert advised_renames(str(refusal)) == ["elm/*=*"]

@@ -110,10 +110,12 @@ async def _of_unknown_sensors(
         if series.sensor_affixes and series.number not in others and await search.exists(series):
             sensors[series.twin_id, str(series.sensor_affixes)].append(series)
     for (_, form), own in sensors.items():
-        if form in warnings or await search.has_common_times(own):
+        is_public = any((it.twin_id, it.path) in search.known for it in own)
+        needs_choice = own[0].needs_sensor_choice and is_public
+        if (form in warnings and not needs_choice) or await search.has_common_times(own):
             continue
         rule, apart = f"{form}={own[0].affixes}", f"{form}={form}"
-        if own[0].needs_sensor_choice and any((it.twin_id, it.path) in search.known for it in own):
+        if needs_choice:
             comparison.remedies.offer(_UNKNOWN_SENSOR, "own_rename", [apart])
             comparison.remedies.offer(_UNKNOWN_SENSOR, "former_rename", [rule])
             detail = f"if {own[0]} is of this sensor, add --rename {shells.quoted(rule)}"
