@@ -9,6 +9,7 @@ Unlike an import inside a function, this costs nothing at later uses, and a serv
 at its start. It is for this package's own modules that need no extra.
 """
 
+import sys
 from importlib import import_module
 from typing import Any, Final
 
@@ -36,6 +37,9 @@ class _DeferredModule:
         self.__name__ = name
 
     def __getattr__(self, attribute: str) -> Any:
+        # Since Python 3.15, a dataclass looks up each quoted annotation to see if it is ClassVar.
+        if sys._getframe(1).f_globals.get("__name__") == "dataclasses":  # noqa: SLF001
+            raise AttributeError(attribute)
         module = import_module(self.__name__)
         self.__dict__ = vars(module)  # later reads do not come here
         return getattr(module, attribute)
