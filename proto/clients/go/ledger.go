@@ -54,7 +54,6 @@ type Ledger struct {
 	close       context.CancelFunc
 
 	expectsProtocol3 bool // whether the user has said that it is agreed
-	membersWithNodes int  // by the profile and one node's word, so it decides only about a warning
 
 	reporterFiles []string
 	recalled      []*node // they stand for the members in those files, and are never asked
@@ -157,12 +156,6 @@ func (l *Ledger) learnChain(ctx context.Context) error {
 	l.limits, _ = canonicalInts(consortium.Record)
 	known := countMembers(l.nodes)
 	l.needed = min(known, needed(max(known, len(consortium.Members))))
-	l.membersWithNodes = known
-	for _, member := range consortium.Members {
-		if len(member.Nodes) > 0 && l.first(func(n *node) bool { return n.member == member.Name }) == nil {
-			l.membersWithNodes++
-		}
-	}
 	if consortium.BlockTimeUs <= time.Now().UnixMicro() {
 		return nil
 	}

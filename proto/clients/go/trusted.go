@@ -66,23 +66,22 @@ func (l *Ledger) takesLoneWord(recipient *node, agreeing []*node) bool {
 	return !l.expectsProtocol3 && (len(reporters) == 0 || isAlone)
 }
 
-// warnOfLoneWord warns once, also if the agreeing nodes deny protocol 3: that could be their lie.
+// warnOfLoneWord warns once, also if the agreeing nodes deny protocol 3, or that others have nodes:
+// that could be their lie.
 func (l *Ledger) warnOfLoneWord(agreeing []*node) {
-	if l.membersWithNodes > 1 {
-		l.loneWordWarning.Do(func() {
-			var members []string
-			for _, n := range agreeing {
-				members = append(members, n.member)
-			}
-			slices.Sort(members)
-			who := strings.Join(slices.Compact(members), " and ") + " say"
-			if countMembers(agreeing) == 1 {
-				who += "s"
-			}
-			slog.Warn("twinledger: only " + who + " which series are private, and could lie to get " +
-				"their samples. Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes.")
-		})
-	}
+	l.loneWordWarning.Do(func() {
+		var members []string
+		for _, n := range agreeing {
+			members = append(members, n.member)
+		}
+		slices.Sort(members)
+		who := strings.Join(slices.Compact(members), " and ") + " say"
+		if countMembers(agreeing) == 1 {
+			who += "s"
+		}
+		slog.Warn("twinledger: only " + who + " which series are private, and could lie to get " +
+			"their samples. Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes.")
+	})
 }
 
 // hasProtocol3At reports whether a node has told of protocol 3, or that is more than one other member's claim.

@@ -158,6 +158,23 @@ def test_too_few_members_that_deny_protocol_3_get_samples_only_with_a_warning(
     assert capfd.readouterr().err.count(f"only {who} which series are private") == 1
 
 
+def test_a_member_that_poses_as_the_only_one_gets_samples_only_with_a_warning(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str, capfd
+):
+    def deny_others(method: str, answer):
+        if method == "ConsortiumService.GetConsortium":
+            del answer.members[1:]
+            answer.members[0].name = "other"
+        return deny_all(method, answer)
+
+    ledger.twins.create(twin)
+    with running_driver(driver.language) as captured, ForeignNode(site) as liar:
+        liar.lie = deny_others
+        with site.connect(captured, profile=profile_of(liar)) as client:
+            client.call("submit", operations=messages(op.record(twin, SAMPLES)))
+    assert capfd.readouterr().err.count("only other says which series are private") == 1
+
+
 def test_enough_members_that_deny_protocol_3_cause_no_warning(
     earlier_site: Site, driver: Driver, capfd
 ):

@@ -115,7 +115,7 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
 
 function checkChain(session: Session, limit: Limit): Promise<void> {
   return session.ask(limit, async (node, each) => {
-    const { chainId, record, protocol, members } = await node.call(
+    const { chainId, record, protocol } = await node.call(
       ConsortiumService.method.getConsortium,
       {},
       each,
@@ -124,9 +124,6 @@ function checkChain(session: Session, limit: Limit): Promise<void> {
       fail("WRONG_CHAIN", `${node.address} serves ${toHex(chainId.subarray(0, 32))}`);
     session.limits ??= decodeConsortium(record).limits;
     session.noteProtocol(node, protocol);
-    session.warnsOfLoneWord =
-      members.some((it) => it.nodes.length && it.name !== node.member) ||
-      session.nodes.all.some((it) => it.member !== node.member);
   });
 }
 

@@ -20,7 +20,7 @@ export class Session {
   readonly expectsProtocol3 = (process.env.TWINLEDGER_EXPECT_PROTOCOL_3 || "0") !== "0";
   /** The members that have ever said so. */
   readonly reporters: Reporters;
-  /** False once it has warned, or if only one member has nodes. */
+  /** False once it has warned. */
   warnsOfLoneWord = true;
   /** The time of the newest certified block. */
   #blockTimeUs = 0n;

@@ -55,7 +55,7 @@ export async function trustedAnswer<T>(
   for (const group of [own ? [own] : [], others.slice(0, enough), others.slice(enough), spared]) {
     if (group === spared && takesLoneWord(session, recipient, [...votes.values()])) {
       const lone = (await replies.get(recipient)) as T;
-      // Also if they deny protocol 3: that could be their lie.
+      // Also if they deny protocol 3, or that others have nodes: that could be their lie.
       if (session.warnsOfLoneWord) {
         session.warnsOfLoneWord = false;
         const members = [...votes.values()].flatMap((each) => [...each]).sort();
