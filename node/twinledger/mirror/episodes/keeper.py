@@ -164,8 +164,8 @@ class Keeper:
         return roster
 
     def _check_twins(self, view: View, roster: Roster) -> None:
-        reshaped, is_erasing = news.reshaped_twins(view, self._checked.height)
-        roster.note_terms(view, self.head, is_erasing=is_erasing)
+        reshaped, bound, is_erasing = news.reshaped_twins(view, self._checked.height)
+        roster.note_terms(view, self.head, bound, is_erasing=is_erasing)
         for twin_id in reshaped:
             roster.note_twin(twin_id)
         self._checked = Head(view.height, _block_hash(view, view.height))

@@ -27,14 +27,13 @@ READINGS_MAX = 100_000
 _BLOCKS_MAX: Final = 2_000
 _LISTED_MAX = 200
 _NOBODY: Final[Mapping[Source, Track]] = {}
-_RESHAPING: Final = frozenset(
-    {
-        *(EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.TWIN_TRANSFERRED),
-        *(EventKind.TWIN_RETIRED, EventKind.RELATED, EventKind.RULE_ENDED),
-        EventKind.TWIN_HANDED_OVER,
-        *(EventKind.SERIES_BOUND, EventKind.SERIES_UNSHARED, EventKind.SERIES_ERASED),
-    }
+_BINDING: Final = frozenset(
+    {EventKind.SERIES_BOUND, EventKind.TWIN_HANDED_OVER, EventKind.TWIN_TRANSFERRED}
 )
+_RESHAPING: Final = _BINDING | {
+    *(EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.TWIN_RETIRED),
+    *(EventKind.RELATED, EventKind.RULE_ENDED, EventKind.SERIES_UNSHARED, EventKind.SERIES_ERASED),
+}
 """The updates that can change which rules bind a twin, or what they read."""
 
 
@@ -49,13 +48,17 @@ def next_height(view: View, after_height: int, goal: int) -> int:
     return max(goal, after_height)
 
 
-def reshaped_twins(view: View, after_height: int) -> tuple[list[str], bool]:
-    """Returns the twins whose rules or inputs may have changed, and whether samples were lost."""
+def reshaped_twins(view: View, after_height: int) -> tuple[list[str], set[str], bool]:
+    """Returns the twins whose rules or inputs may have changed.
+
+    With them come those whose series may have new bindings, and whether samples were lost.
+    """
     kinds = ", ".join(f"'{it.value}'" for it in sorted(_RESHAPING))
     query = f"SELECT twin_id, kind FROM updates WHERE height > ? AND kind IN ({kinds})"
     rows = all_rows(view.connection, query, after_height)
     losses = EventKind.SERIES_UNSHARED, EventKind.SERIES_ERASED
-    return [it for it, _ in rows], any(kind in losses for _, kind in rows)
+    bound = {it for it, kind in rows if kind in _BINDING}
+    return [it for it, _ in rows], bound, any(kind in losses for _, kind in rows)
 
 
 def _may_be_among(series: str, numbers: Collection[int]) -> str:

@@ -324,16 +324,57 @@ def test_a_total_returns_without_its_middle_and_then_without_its_start(tmp_path,
         assert len(it.seen(UTILITY)) == 1
 
 
-def test_a_late_hand_over_takes_a_replaced_versions_alarm_from_the_givers_mirror(tmp_path):
+@pytest.mark.parametrize(
+    ("series", "is_down"), [("heat", False), ("load", False), ("load", True)], ids=str
+)
+def test_a_late_hand_over_takes_a_replaced_versions_alarm_from_the_givers_mirror(
+    tmp_path, series, is_down
+):
     with closing(Carried(tmp_path, MAKER)) as it:
+        it.run(op.bind_series("box", ["load"], FOLLOWING))
         it.adopt(BRIEF, 2)
         it.hand("maker", now(it))
         it.append(time_us=at(start := now(it) + 30))
         log_soon(it)
-        replace_rule(it, "heat")
+        replace_rule(it, series)
         assert is_stored(it)
+        if is_down:
+            it.restart()
         it.hand("utility", start)
         assert not is_stored(it)
+
+
+def test_a_late_hand_over_takes_a_replaced_versions_alarm_of_a_twin_that_was_related(tmp_path):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        it.run(op.create_twin("van", model=MODEL), op.relate("van", "feeds", "box"))
+        it.run(op.bind_series("van", ["load"], ["member:utility", "member:maker"]))
+        it.adopt(BRIEF.replace("telemetry", "related(feeds).telemetry"), 2)
+        it.hand("maker", now(it))
+        it.append(time_us=at(start := now(it) + 30))
+        log_soon(it)
+        it.append(time_us=at(start + 20))
+        it.run(op.unrelate("van", "feeds", "box"))
+        replace_rule(it, "load")
+        assert [each.twin_id for each in it.alarms()] == ["van"]
+        it.hand("utility", start)
+        assert it.alarms() == []
+
+
+def test_a_hand_over_leaves_a_replaced_versions_total_over_two_legs_of_the_carrier(tmp_path):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        it.adopt("when telemetry.heat > 8 for 30m in total then raise warm(telemetry.heat)", 2)
+        for _ in range(2):
+            it.hand("maker", start := now(it))
+            it.append(time_us=at(start + 100))
+            it.log([(start + 20, 4.0), (start + 30, 9.0), (start + 50, 4.0)])
+            it.hand("utility", start + 100)
+            it.append(time_us=at(start + 200))
+        replace_rule(it, "heat")
+        (total,) = it.alarms()
+        assert total.held_us == 40 * MINUTE_US
+        it.hand("maker", now(it))
+        it.restart()
+        assert it.alarms() == [total]  # one that is made again has a new sequence
 
 
 def test_a_second_erasure_takes_its_alarm_though_the_ledgers_time_has_stood_still(tmp_path):
