@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.reading.sql.bindings import Bound
@@ -46,16 +45,13 @@ def lost_periods(view: View, series: Bound) -> Iterator[tuple[int, int, str]]:
     return (period for _, period in _losses(view, series))
 
 
-def possibly_used(
-    view: View, series: Bound | None, height: int = INT_MAX
-) -> list[tuple[int, int, str]]:
-    """Returns those of a series' lost periods whose samples the mirror may have used at a height.
+def possibly_used(view: View, series: Bound | None) -> list[tuple[int, int, str]]:
+    """Returns those of a series' lost periods whose samples the mirror may have used.
 
     A carrier's mirror never had the other legs, so a total over two of its own tells nothing.
-    But a leg that began after the height can have taken time for which the mirror had samples.
     """
     losses = _losses(view, series) if series else ()
-    return [period for it, period in losses if it.begun > height or _may_have_used(view, it)]
+    return [period for it, period in losses if _may_have_used(view, it)]
 
 
 def _losses(view: View, series: Bound) -> Iterator[tuple[SeriesBinding, tuple[int, int, str]]]:

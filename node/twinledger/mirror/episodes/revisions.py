@@ -1,9 +1,9 @@
 """The changes of a store that no scan makes: for an erasure, a correction, a term, a recovery."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Container, Sequence
 from typing import Any, Final
 
-from sqlalchemy import Connection, delete, except_, false, insert, or_, select, true, update
+from sqlalchemy import Connection, delete, insert, select, true, update
 
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
@@ -15,7 +15,6 @@ from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
 
 STRETCHES: Final = (episode_schema.pieces, episode_schema.episodes)
-_LISTED_MAX: Final = 500
 
 
 def erase(
@@ -44,7 +43,12 @@ def erase(
 
 
 def erase_former(
-    view: View, head: Head, store: Connection, *, bound: Collection[str] = ()
+    view: View,
+    head: Head,
+    store: Connection,
+    *,
+    track: Track | None = None,
+    just_lost: Container[tuple[int, int, str, str]] = (),
 ) -> list[Alarm]:
     """Deletes those alarms of replaced versions that rest on samples which the mirror has lost.
 
@@ -53,39 +57,33 @@ def erase_former(
         head: How far the store has come. An overhang takes its alarms only if it is lost after
             that, since those of the next binding return there.
         store: The private tables.
-        bound: If only new bindings can have taken samples, their twins.
+        track: Limits it to one twin and rule.
+        just_lost: Its new losses, each with its reason and column. Even another carrier's leg
+            counts then, since a late hand-over gives it time for which the mirror has samples.
 
     Returns:
         The deleted alarms that other samples may still bear out.
     """
     doubtful: list[Alarm] = []
-    height = head.height if head.time_us else 0  # a head without a time has skipped blocks
-    for twin_id, rule, version in _replaced(view, store, bound):
+    only = {"twin_id": track.twin_id, "rule": track.rule} if track else {}
+    stored, present = (
+        select(it.c.twin_id, it.c.rule, it.c.rule_version).filter_by(**only)
+        for it in (episode_schema.alarms, episode_schema.tracks)
+    )
+    for twin_id, rule, version in store.execute(stored.except_(present)).all():
         key = {"twin_id": twin_id, "rule": rule, "rule_version": version}
         inputs = inputs_of(view, condition_of(view, rule, version), twin_id)
         if inputs.doubt_us == END_US:  # it has too many sources to list them
             store.execute(delete(episode_schema.alarms).filter_by(**key))
         for source in inputs.sources:
-            if lost := [it[:2] for it in possibly_used(view, source.bound, height)]:
+            used = possibly_used(view, source.bound)
+            used += (it for it in source.lost if (*it, source.column) in just_lost)
+            if lost := [it[:2] for it in used]:
                 gone = _erase_alarms(store, key, lost, holes=holes(view, source.bound, head))
                 doubtful += (it for it in gone if _has_rest(it, lost))
             for it in (it for it in source.overhangs if it.is_unchecked(head)):
                 doubtful += _erase_alarms(store, key, [it[:2]], it.height or END_US)
     return doubtful
-
-
-def _replaced(view: View, store: Connection, read: Collection[str]) -> Sequence[Any]:
-    """Returns twin, rule and version of replaced versions' alarms that may `read` some twins."""
-    tables = episode_schema.alarms, episode_schema.tracks
-    queries = [select(it.c.twin_id, it.c.rule, it.c.rule_version) for it in tables]
-    if 0 < len(read) <= _LISTED_MAX:
-        query = "SELECT DISTINCT rule FROM rule_inputs WHERE substr(path, 1, 8) = 'related/'"
-        rules = [it for (it,) in bulk.all_rows(view.connection, query)]
-        queries = [
-            it.where(or_(table.c.twin_id.in_(read), table.c.rule.in_(rules) if rules else false()))
-            for it, table in zip(queries, tables, strict=True)
-        ]
-    return store.execute(except_(*queries)).all()
 
 
 def _has_rest(alarm: Alarm, lost: list[tuple[int, int]]) -> bool:

@@ -67,7 +67,7 @@ class Roster:
         self.busy: dict[Track, None] = {}
         self.writes: list[Callable[[Connection], object]] = []
         self._acceptances, self._day = terms.Acceptances(), 0
-        self._has_seen_lake = False
+        self._has_seen_lake, self._head = False, Head()
         self._knows_overhangs = all(
             _KNOWS_OVERHANGS in json.loads(it.sources or "{}") for it in self if is_private
         )
@@ -148,14 +148,12 @@ class Roster:
             else:
                 self.unchecked[each] = None
 
-    def note_terms(self, view: View, head: Head, bound: set[str], *, is_erasing: bool) -> None:
-        """Has the twins checked whose rules have changed, or whose samples expire.
-
-        The series of the twins that are `bound` may have new bindings.
-        """
+    def note_terms(self, view: View, head: Head, *, is_erasing: bool) -> None:
+        """Has the twins checked whose rules have changed, or whose samples expire."""
         rules, twin_ids = self._acceptances.changes(view)
         self.unchecked |= dict.fromkeys(twin_ids)
         self.urgent.update(it.twin_id for it in (self if rules else ()) if it.rule in rules)
+        self._head = head
         if self._day != (day := view.visibility.time_us // DAY_US):
             self._day, is_erasing = day, True
             every = (pair for readers in self.private.values() for pair in readers.items())
@@ -166,8 +164,6 @@ class Roster:
             since = head if self._knows_overhangs else Head()
             self._knows_overhangs = True
             self._erase_and_restore(partial(revisions.erase_former, view, since))
-        elif bound and self.is_private:
-            self._erase_and_restore(partial(revisions.erase_former, view, head, bound=bound))
 
     def _erase_and_restore(self, erase: Callable[[Connection], list[Alarm]]) -> None:
         """Has earlier terms judged again if they lose alarms, as a new mirror would judge them."""
@@ -349,6 +345,9 @@ class Roster:
                 is_overhang = any(it[:2] == (from_us, to_us) for it in overhangs)
                 erase = partial(revisions.erase, is_overhang=is_overhang)
                 self._erase_and_restore(partial(erase, track, from_us, to_us))
+        if old and (just_lost := is_lost - was_lost):  # `note_terms` hears of no hand-over
+            erase = partial(revisions.erase_former, track=track, just_lost=just_lost)
+            self._erase_and_restore(partial(erase, view, self._head))
         track.sources = json.dumps(new, separators=(",", ":"))
         self.touch(track)
 
