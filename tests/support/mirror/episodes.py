@@ -1,5 +1,6 @@
 """A `Mirrored` chain under protocol 3, with its lake and both keepers of episodes."""
 
+import copy
 from contextlib import ExitStack, contextmanager
 from itertools import groupby
 
@@ -52,6 +53,25 @@ def let_guest_read(box, *paths):
 def at(minutes):
     """A time from half an hour before the midnight that is three days before the chain begins."""
     return START_US - 3 * DAY_US + round((minutes - 30) * MINUTE_US)
+
+
+def copy_state(box):
+    box.writer.replace_state(box.height, box.states[box.height])
+
+
+@contextmanager
+def cut_off(box):
+    """A recovery loses the blocks that are made within it."""
+    kept, height, entries = dict(vars(box.chain)), box.height, copy.deepcopy(box.files.entries)
+    kept["state"] = copy.deepcopy(kept["state"])
+    yield
+    vars(box.chain).update(kept)
+    box.files.entries = entries
+    del box.blocks[height + 1 :], box.states[height + 1 :]
+    box.writer.cut(height)
+    copy_state(box)
+    box.run(op.create_twin("recovered"))
+    box.kept.catch_up()
 
 
 class Watched(Correcting):

@@ -8,6 +8,9 @@ from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms.access import sees_private
 from twinledger.mirror.episodes.stores import private_store, read_head
 
+PEAK = 77.125
+BRIEF = "when telemetry.heat > 8 for 2m then raise warm(telemetry.heat)"
+
 
 class Carried(Watched):
     """The mirror of `who`. The maker carries the utility's box."""
@@ -38,3 +41,21 @@ class Carried(Watched):
         return [
             (((it.start_us or it.recorded_start_us) - at(0)) // MINUTE_US, it.peak) for it in shown
         ]
+
+
+def now(it):
+    return (it.chain.now_us - at(0)) // MINUTE_US
+
+
+def log_soon(it, peak=PEAK):
+    """Records a brief alarm within the next ten minutes."""
+    start = now(it)
+    it.log([(start + 2, 4.0), (start + 3, 4.0), (start + 4, peak), (start + 7, 5.0)])
+
+
+def replace_rule(it, series):
+    it.append(time_us=at(now(it) + 30))
+    it.settle()
+    it.slot("load")
+    it.adopt(BRIEF.replace("8", "99").replace("heat", series), 3)
+    it.settle()

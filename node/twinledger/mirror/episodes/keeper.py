@@ -153,6 +153,7 @@ class Keeper:
             head = read_head(store)
             roster = Roster(store, is_private=self._is_private)
         is_cut = not head.is_on_chain(view.connection)
+        roster.note_bindings(view, 0 if is_cut else head.height)
         if is_cut or view.history_from > head.height + 1:
             roster.start_over(view, is_cut=is_cut)
             time_us = 0 if self._is_private else head.time_us  # it has not seen all erasures yet
@@ -165,7 +166,8 @@ class Keeper:
 
     def _check_twins(self, view: View, roster: Roster) -> None:
         reshaped, bound, is_erasing = news.reshaped_twins(view, self._checked.height)
-        roster.note_terms(view, self.head, bound, is_erasing=is_erasing)
+        roster.note_terms(view, self.head, is_erasing=is_erasing)
+        roster.note_bindings(view, self._checked.height, bound)
         for twin_id in reshaped:
             roster.note_twin(twin_id)
         self._checked = Head(view.height, _block_hash(view, view.height))

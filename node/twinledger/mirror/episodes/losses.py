@@ -89,8 +89,10 @@ def _lost_overhang(view: View, it: SeriesBinding) -> Overhang | None:
     if not (it.ended and member):
         return None
     if height := it.lost_by(member):
-        return Overhang(it.to_us, _end_us(it), _why_hidden(it), height)
-    if it.is_held_by(member) and (to_us := _end_of_expired_us(view, it, it.to_us, _end_us(it))):
+        return Overhang(it.to_us, overhang_end_us(it), _why_hidden(it), height)
+    if it.is_held_by(member) and (
+        to_us := _end_of_expired_us(view, it, it.to_us, overhang_end_us(it))
+    ):
         expired_us = ((to_us - 1) // DAY_US + it.keep_days + 1) * DAY_US
         return Overhang(it.to_us, to_us, EXPIRED, expired_us=expired_us)
     return None
@@ -107,7 +109,7 @@ def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]
     for position, it in enumerate(series.bindings):
         if position in series.readable or not (it.ended and it.is_held_by(lake.member)):
             continue
-        end_us = _end_us(it)
+        end_us = overhang_end_us(it)
         is_covered = any(each.from_us <= it.to_us and end_us <= each.to_us for each in used)
         if not (is_covered or _is_surely_empty(view, it, series.slot(position))):
             yield it.to_us, end_us, _why_hidden(it)
@@ -115,7 +117,7 @@ def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]
 
 def _is_surely_empty(view: View, it: SeriesBinding, slot: int) -> bool:
     """Episodes outlast a lake that is repaired or made anew, so it must lack nothing there."""
-    lake, period = view.lake, (it.to_us, _end_us(it))
+    lake, period = view.lake, (it.to_us, overhang_end_us(it))
     if lake.height < it.ended:
         return False
     for day, each in lake.omissions(it.collection, [slot], *period):
@@ -125,7 +127,8 @@ def _is_surely_empty(view: View, it: SeriesBinding, slot: int) -> bool:
     return not lake.rows(f"SELECT 1 FROM {samples} LIMIT 1")  # noqa: S608 - numbers, quoted paths
 
 
-def _end_us(it: SeriesBinding) -> int:
+def overhang_end_us(it: SeriesBinding) -> int:
+    """Returns the end of the time in which a binding can have samples."""
     return it.reach_us + SAMPLE_LEAD_US_MAX + 1
 
 

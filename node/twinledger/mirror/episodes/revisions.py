@@ -1,11 +1,12 @@
 """The changes of a store that no scan makes: for an erasure, a correction, a term, a recovery."""
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 from sqlalchemy import Connection, delete, insert, select, true, update
 
 from twinledger.mirror.database import bulk, episode_schema
+from twinledger.mirror.episodes import shifts
 from twinledger.mirror.episodes.alarm_rows import Alarm, Kind
 from twinledger.mirror.episodes.losses import holes, possibly_used
 from twinledger.mirror.episodes.pieces import END_US
@@ -42,14 +43,7 @@ def erase(
     return [it for it in gone if is_overhang or _has_rest(it, [(from_us, to_us)])]
 
 
-def erase_former(
-    view: View,
-    head: Head,
-    store: Connection,
-    *,
-    track: Track | None = None,
-    just_lost: Container[tuple[int, int, str, str]] = (),
-) -> list[Alarm]:
+def erase_former(view: View, head: Head, store: Connection) -> list[Alarm]:
     """Deletes those alarms of replaced versions that rest on samples which the mirror has lost.
 
     Args:
@@ -57,17 +51,13 @@ def erase_former(
         head: How far the store has come. An overhang takes its alarms only if it is lost after
             that, since those of the next binding return there.
         store: The private tables.
-        track: Limits it to one twin and rule.
-        just_lost: Its new losses, each with its reason and column. Even another carrier's leg
-            counts then, since a late hand-over gives it time for which the mirror has samples.
 
     Returns:
         The deleted alarms that other samples may still bear out.
     """
     doubtful: list[Alarm] = []
-    only = {"twin_id": track.twin_id, "rule": track.rule} if track else {}
     stored, present = (
-        select(it.c.twin_id, it.c.rule, it.c.rule_version).filter_by(**only)
+        select(it.c.twin_id, it.c.rule, it.c.rule_version)
         for it in (episode_schema.alarms, episode_schema.tracks)
     )
     for twin_id, rule, version in store.execute(stored.except_(present)).all():
@@ -76,14 +66,30 @@ def erase_former(
         if inputs.doubt_us == END_US:  # it has too many sources to list them
             store.execute(delete(episode_schema.alarms).filter_by(**key))
         for source in inputs.sources:
-            used = possibly_used(view, source.bound)
-            used += (it for it in source.lost if (*it, source.column) in just_lost)
-            if lost := [it[:2] for it in used]:
+            if lost := [it[:2] for it in possibly_used(view, source.bound)]:
                 gone = _erase_alarms(store, key, lost, holes=holes(view, source.bound, head))
                 doubtful += (it for it in gone if _has_rest(it, lost))
             for it in (it for it in source.overhangs if it.is_unchecked(head)):
                 doubtful += _erase_alarms(store, key, [it[:2]], it.height or END_US)
     return doubtful
+
+
+def erase_taken(view: View, track: Track, height: int, store: Connection) -> list[Alarm]:
+    """Deletes and returns other versions' alarms of the time that bindings after a height took.
+
+    The height 0 stands for an unknown one. A total around such time was then made without it.
+    """
+    gone: list[Alarm] = []
+    key = {"twin_id": track.twin_id, "rule": track.rule}
+    column = episode_schema.alarms.c.rule_version
+    query = select(column).filter_by(**key).where(column != track.rule_version).distinct()
+    for version in store.scalars(query).all():
+        inputs = inputs_of(view, condition_of(view, track.rule, version), track.twin_id)
+        found = (it for source in inputs.sources for it in shifts.of_series(source.bound, height))
+        if taken := [it[:2] for it in found if it.is_taken]:
+            own = key | {"rule_version": version}
+            gone += _erase_alarms(store, own, taken, holes=() if height else taken)
+    return gone
 
 
 def _has_rest(alarm: Alarm, lost: list[tuple[int, int]]) -> bool:

@@ -17,7 +17,7 @@ from sqlalchemy import Connection
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import bulk, episode_schema
-from twinledger.mirror.episodes import revisions, terms
+from twinledger.mirror.episodes import revisions, shifts, terms
 from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import Inputs, Source, block_time_us, inputs_of
@@ -67,7 +67,7 @@ class Roster:
         self.busy: dict[Track, None] = {}
         self.writes: list[Callable[[Connection], object]] = []
         self._acceptances, self._day = terms.Acceptances(), 0
-        self._has_seen_lake, self._head = False, Head()
+        self._has_seen_lake = False
         self._knows_overhangs = all(
             _KNOWS_OVERHANGS in json.loads(it.sources or "{}") for it in self if is_private
         )
@@ -153,7 +153,6 @@ class Roster:
         rules, twin_ids = self._acceptances.changes(view)
         self.unchecked |= dict.fromkeys(twin_ids)
         self.urgent.update(it.twin_id for it in (self if rules else ()) if it.rule in rules)
-        self._head = head
         if self._day != (day := view.visibility.time_us // DAY_US):
             self._day, is_erasing = day, True
             every = (pair for readers in self.private.values() for pair in readers.items())
@@ -164,6 +163,16 @@ class Roster:
             since = head if self._knows_overhangs else Head()
             self._knows_overhangs = True
             self._erase_and_restore(partial(revisions.erase_former, view, since))
+
+    def note_bindings(self, view: View, height: int, twin_ids: set[str] | None = None) -> None:
+        """Brings other versions' alarms in line with the bindings after a height, of some twins."""
+        if not self.is_private:
+            return
+        for track, found in shifts.of_tracks(view, self, height, twin_ids):
+            if any(it.is_taken for it in found):
+                self._erase_and_restore(partial(revisions.erase_taken, view, track, height))
+            if not all(it.is_taken for it in found):
+                self._repeat_terms(track)
 
     def _erase_and_restore(self, erase: Callable[[Connection], list[Alarm]]) -> None:
         """Has earlier terms judged again if they lose alarms, as a new mirror would judge them."""
@@ -345,9 +354,6 @@ class Roster:
                 is_overhang = any(it[:2] == (from_us, to_us) for it in overhangs)
                 erase = partial(revisions.erase, is_overhang=is_overhang)
                 self._erase_and_restore(partial(erase, track, from_us, to_us))
-        if old and (just_lost := is_lost - was_lost):  # `note_terms` hears of no hand-over
-            erase = partial(revisions.erase_former, track=track, just_lost=just_lost)
-            self._erase_and_restore(partial(erase, view, self._head))
         track.sources = json.dumps(new, separators=(",", ":"))
         self.touch(track)
 

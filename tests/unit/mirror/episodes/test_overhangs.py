@@ -11,7 +11,7 @@ from tests.support.execution.protocol_3 import slots
 from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import ask, at
 from tests.support.mirror.lake import KeptLake
-from tests.support.mirror.private_legs import Carried
+from tests.support.mirror.private_legs import BRIEF, PEAK, Carried, log_soon, now, replace_rule
 from twinledger.client import Permission
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
@@ -22,12 +22,7 @@ from twinledger.mirror.lake.checking import check_lake
 
 pytestmark = pytest.mark.slow
 
-RULE, PEAK, DAY = "utility/rule", 77.125, 24 * 60
-BRIEF = "when telemetry.heat > 8 for 2m then raise warm(telemetry.heat)"
-
-
-def now(it):
-    return (it.chain.now_us - at(0)) // MINUTE_US
+RULE, DAY = "utility/rule", 24 * 60
 
 
 def let_maker_read(it):
@@ -39,12 +34,6 @@ def handed_late(it):
     it.hand("maker", 60)
     let_maker_read(it)
     assert (knows(it, UTILITY), knows(it, MAKER)) == (True, False)
-
-
-def log_soon(it, peak=PEAK):
-    """Records a brief alarm within the next ten minutes."""
-    start = now(it)
-    it.log([(start + 2, 4.0), (start + 3, 4.0), (start + 4, peak), (start + 7, 5.0)])
 
 
 def knows(it, reader, *, settles=True):
@@ -163,14 +152,6 @@ def test_an_alarm_right_after_an_erasure_stays_also_when_its_rule_is_replaced(tm
         it.settle()
         it.settle(2 * DAY)
         assert [peak for _, peak in it.seen(UTILITY)] == [PEAK]
-
-
-def replace_rule(it, series):
-    it.append(time_us=at(now(it) + 30))
-    it.settle()
-    it.slot("load")
-    it.adopt(BRIEF.replace("8", "99").replace("heat", series), 3)
-    it.settle()
 
 
 @pytest.mark.parametrize("series", ["heat", "load"])
@@ -322,59 +303,6 @@ def test_a_total_returns_without_its_middle_and_then_without_its_start(tmp_path,
         wait(5 * DAY)
         assert [(each.peak, each.held_us) for each in it.alarms()] == [(30.0, 40 * MINUTE_US)]
         assert len(it.seen(UTILITY)) == 1
-
-
-@pytest.mark.parametrize(
-    ("series", "is_down"), [("heat", False), ("load", False), ("load", True)], ids=str
-)
-def test_a_late_hand_over_takes_a_replaced_versions_alarm_from_the_givers_mirror(
-    tmp_path, series, is_down
-):
-    with closing(Carried(tmp_path, MAKER)) as it:
-        it.run(op.bind_series("box", ["load"], FOLLOWING))
-        it.adopt(BRIEF, 2)
-        it.hand("maker", now(it))
-        it.append(time_us=at(start := now(it) + 30))
-        log_soon(it)
-        replace_rule(it, series)
-        assert is_stored(it)
-        if is_down:
-            it.restart()
-        it.hand("utility", start)
-        assert not is_stored(it)
-
-
-def test_a_late_hand_over_takes_a_replaced_versions_alarm_of_a_twin_that_was_related(tmp_path):
-    with closing(Carried(tmp_path, MAKER)) as it:
-        it.run(op.create_twin("van", model=MODEL), op.relate("van", "feeds", "box"))
-        it.run(op.bind_series("van", ["load"], ["member:utility", "member:maker"]))
-        it.adopt(BRIEF.replace("telemetry", "related(feeds).telemetry"), 2)
-        it.hand("maker", now(it))
-        it.append(time_us=at(start := now(it) + 30))
-        log_soon(it)
-        it.append(time_us=at(start + 20))
-        it.run(op.unrelate("van", "feeds", "box"))
-        replace_rule(it, "load")
-        assert [each.twin_id for each in it.alarms()] == ["van"]
-        it.hand("utility", start)
-        assert it.alarms() == []
-
-
-def test_a_hand_over_leaves_a_replaced_versions_total_over_two_legs_of_the_carrier(tmp_path):
-    with closing(Carried(tmp_path, MAKER)) as it:
-        it.adopt("when telemetry.heat > 8 for 30m in total then raise warm(telemetry.heat)", 2)
-        for _ in range(2):
-            it.hand("maker", start := now(it))
-            it.append(time_us=at(start + 100))
-            it.log([(start + 20, 4.0), (start + 30, 9.0), (start + 50, 4.0)])
-            it.hand("utility", start + 100)
-            it.append(time_us=at(start + 200))
-        replace_rule(it, "heat")
-        (total,) = it.alarms()
-        assert total.held_us == 40 * MINUTE_US
-        it.hand("maker", now(it))
-        it.restart()
-        assert it.alarms() == [total]  # one that is made again has a new sequence
 
 
 def test_a_second_erasure_takes_its_alarm_though_the_ledgers_time_has_stood_still(tmp_path):

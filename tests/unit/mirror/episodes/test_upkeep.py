@@ -1,9 +1,7 @@
 """Episodes follow what happens to their mirror: erasures, recoveries, pruning and repairs."""
 
-import copy
 import shutil
 import struct
-from contextlib import contextmanager
 from dataclasses import replace
 
 import pytest
@@ -12,7 +10,7 @@ from tests.support.execution.chain import START_US
 from tests.support.execution.ruling import MODEL
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.aged import move_days
-from tests.support.mirror.episodes import WARM, Watched, at
+from tests.support.mirror.episodes import WARM, Watched, at, copy_state, cut_off
 from tests.support.mirror.iceberg import Exported
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
@@ -31,25 +29,6 @@ def spell(start, minutes=20, value=12.0):
 def has_peak(box):
     raw = b"".join(it.read_bytes() for it in box.kept.lake.folder.parent.glob(f"{FILE_NAME}*"))
     return struct.pack(">d", PEAK) in raw or str(PEAK).encode() in raw
-
-
-def copy_state(box):
-    box.writer.replace_state(box.height, box.states[box.height])
-
-
-@contextmanager
-def cut_off(box):
-    """A recovery loses the blocks that are made within it."""
-    kept, height, entries = dict(vars(box.chain)), box.height, copy.deepcopy(box.files.entries)
-    kept["state"] = copy.deepcopy(kept["state"])
-    yield
-    vars(box.chain).update(kept)
-    box.files.entries = entries
-    del box.blocks[height + 1 :], box.states[height + 1 :]
-    box.writer.cut(height)
-    copy_state(box)
-    box.run(op.create_twin("recovered"))
-    box.kept.catch_up()
 
 
 def test_an_erasure_is_confirmed_only_once_the_episodes_have_lost_its_peaks(private):

@@ -1,0 +1,69 @@
+"""The time that new bindings take from the samples that a mirror holds, or give back to them.
+
+A track notices that in its own series. The other versions of its rule may read other series.
+"""
+
+from collections.abc import Collection, Iterable, Iterator
+from functools import cache
+from typing import NamedTuple
+
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.episodes.losses import overhang_end_us
+from twinledger.mirror.episodes.tracks import Track
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
+from twinledger.mirror.reading.sql import bindings
+from twinledger.mirror.reading.view import View
+
+
+class Shift(NamedTuple):
+    """A part of a readable binding's overhang: taken by a hidden one, or given back after that."""
+
+    from_us: int
+    to_us: int
+    is_taken: bool
+
+
+def of_series(series: bindings.Bound | None, height: int) -> Iterator[Shift]:
+    """Yields those of the bindings that began after a height."""
+    if series is None or series.bindings[-1].begun <= height:
+        return
+    readable = set(series.readable)
+    for position in series.readable:
+        own, is_parted = series.bindings[position], False
+        for later in range(position + 1, len(series.bindings)):
+            it, end_us = series.bindings[later], overhang_end_us(own)
+            if it.from_us >= end_us:
+                break
+            is_parted |= later not in readable
+            from_us, to_us = max(own.to_us, it.from_us), min(end_us, it.to_us)
+            if is_parted and it.begun > height and from_us < to_us:
+                yield Shift(from_us, to_us, later not in readable)
+
+
+def of_tracks(
+    view: View, tracks: Iterable[Track], height: int, twin_ids: Collection[str] | None
+) -> Iterator[tuple[Track, list[Shift]]]:
+    """Yields the tracks with other terms that may read a shift after a height, with those shifts.
+
+    Only `twin_ids` can have one; any twin, if that is None.
+    """
+
+    @cache
+    def of_twin(twin_id: str) -> list[Shift]:
+        every = bindings.of_twin(view, twin_id) if twin_ids is None or twin_id in twin_ids else ()
+        return [it for series in every for it in of_series(series, height)]
+
+    if twin_ids is not None and not any(map(of_twin, twin_ids)):
+        return
+    query = "SELECT rule FROM rule_inputs WHERE substr(path, 1, 8) = 'related/'"
+    relating = {it for (it,) in all_rows(view.connection, query)}
+    for track in (it for it in tracks if it.terms_digest or it.next_term_height):
+        related = _ever_related(view, track.twin_id) if track.rule in relating else ()
+        if found := [it for each in (track.twin_id, *related) for it in of_twin(each)]:
+            yield track, found
+
+
+def _ever_related(view: View, twin_id: str) -> list[str]:
+    query = "SELECT DISTINCT key FROM changes WHERE twin_id = ? AND key > ? AND key < ?"
+    keys = RELATIONSHIP_PREFIX, RELATIONSHIP_PREFIX.replace("/", "0")
+    return [it.rpartition("/")[2] for (it,) in all_rows(view.connection, query, twin_id, *keys)]

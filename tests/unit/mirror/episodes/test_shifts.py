@@ -1,0 +1,100 @@
+"""A replaced version's alarms, when late hand-overs take a carrier's time or give it back."""
+
+from contextlib import closing
+
+import pytest
+
+from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.execution.legs import FOLLOWING, handing
+from tests.support.execution.ruling import MODEL
+from tests.support.mirror.episodes import at, cut_off
+from tests.support.mirror.private_legs import BRIEF, PEAK, Carried, log_soon, now, replace_rule
+from twinledger.client import operations as op
+from twinledger.ledger.limits import MINUTE_US
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def carrier(tmp_path):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        it.run(op.bind_series("box", ["load"], FOLLOWING))
+        yield it
+
+
+def carry_warm(it, rule=BRIEF):
+    """Returns a minute of the carrier's leg that is just before an alarm."""
+    it.adopt(rule, 2)
+    it.hand("maker", now(it))
+    it.append(time_us=at(start := now(it) + 30))
+    log_soon(it)
+    it.append(time_us=at(start + 30))
+    return start
+
+
+def peaks(it):
+    return [(each.twin_id, each.peak) for each in it.alarms()]
+
+
+@pytest.mark.parametrize(("series", "is_down"), [("heat", False), ("load", False), ("load", True)])
+def test_a_late_hand_over_takes_the_alarm_and_handing_back_returns_it(carrier, series, is_down):
+    start = carry_warm(carrier)
+    replace_rule(carrier, series)
+    assert peaks(carrier) == [("box", PEAK)]
+    for receiver, minute, left in (("utility", start, []), ("maker", start + 1, [("box", PEAK)])):
+        if is_down:
+            carrier.restart()
+        carrier.hand(receiver, minute)
+        assert peaks(carrier) == left
+
+
+def test_a_late_hand_over_takes_the_alarm_of_a_twin_that_was_related(carrier):
+    carrier.run(op.create_twin("van", model=MODEL), op.relate("van", "feeds", "box"))
+    carrier.run(op.bind_series("van", ["load"], ["member:utility", "member:maker"]))
+    start = carry_warm(carrier, BRIEF.replace("telemetry", "related(feeds).telemetry"))
+    carrier.run(op.unrelate("van", "feeds", "box"))
+    replace_rule(carrier, "load")
+    assert peaks(carrier) == [("van", PEAK)]
+    carrier.hand("utility", start)
+    assert peaks(carrier) == []
+
+
+def test_a_new_hidden_series_leaves_the_alarm_that_another_series_raised(tmp_path):
+    with closing(Carried(tmp_path, MAKER)) as it:
+        carry_warm(it, BRIEF.replace("> 8", "> 8 || telemetry.load > 8"))
+        it.adopt(BRIEF.replace("8", "99"), 3)
+        (alarm,) = it.alarms()
+        it.run(op.bind_series("box", ["load"], ["member:utility"]))
+        assert it.alarms() == [alarm]
+
+
+def test_a_total_over_two_legs_outlasts_a_hand_over_a_restart_and_a_recovery(carrier):
+    carrier.adopt("when telemetry.heat > 8 for 30m in total then raise warm(telemetry.heat)", 2)
+    for _ in range(2):
+        carrier.hand("maker", start := now(carrier))
+        carrier.append(time_us=at(start + 100))
+        carrier.log([(start + 20, 4.0), (start + 30, 9.0), (start + 50, 4.0)])
+        carrier.hand("utility", start + 100)
+        carrier.append(time_us=at(start + 200))
+    replace_rule(carrier, "heat")
+    (total,) = carrier.alarms()
+    assert total.held_us == 40 * MINUTE_US
+    carrier.hand("maker", now(carrier))
+    carrier.restart()
+    with cut_off(carrier):
+        carrier.run(op.create_twin("lost"))
+        carrier.settle()
+    assert [it.sequence for it in carrier.alarms()] == [total.sequence]  # it is not made again
+
+
+def test_a_hand_over_in_every_block_holds_back_no_block_of_the_owners_mirror(tmp_path):
+    with closing(Carried(tmp_path, UTILITY)) as it:
+        it.run(op.create_twin("crate"))
+        it.settle()
+        _, private = it.keepers.both
+        for receiver in ("maker", "utility") * 3:
+            operation, by = handing(it.chain, receiver, None, "crate")
+            it.run(operation, by=by)
+            it.kept.catch_up()
+            it.keepers.step(private, it.kept.now_us())
+        assert it.height - private.head.height <= 2
