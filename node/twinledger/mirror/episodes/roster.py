@@ -95,6 +95,8 @@ class Roster:
             if is_cut:
                 track.judged_version = 0
                 track.since_height = min(track.since_height, view.height)
+                if self.is_private:  # a lost block may have taken alarms of earlier terms
+                    self._repeat_terms(track)
             self.changed.add(track)
         self.writes.append(partial(revisions.forget_cut, view) if is_cut else lambda _: None)
 

@@ -25,19 +25,18 @@ class Shift(NamedTuple):
 
 def of_series(series: bindings.Bound | None, height: int) -> Iterator[Shift]:
     """Yields those of the bindings that began after a height."""
-    if series is None or series.bindings[-1].begun <= height:
+    if series is None:
         return
-    readable = set(series.readable)
-    for position in series.readable:
-        own, is_parted = series.bindings[position], False
-        for later in range(position + 1, len(series.bindings)):
-            it, end_us = series.bindings[later], overhang_end_us(own)
-            if it.from_us >= end_us:
-                break
-            is_parted |= later not in readable
-            from_us, to_us = max(own.to_us, it.from_us), min(end_us, it.to_us)
-            if is_parted and it.begun > height and from_us < to_us:
-                yield Shift(from_us, to_us, later not in readable)
+    readable, hidden = set(series.readable), -1
+    for position, it in enumerate(series.bindings):
+        hidden = hidden if position in readable else position
+        if it.begun <= height:
+            continue
+        # They are not in order of time, since one hand-over can cut several.
+        for own in (series.bindings[each] for each in readable if each < hidden):
+            from_us, to_us = max(own.to_us, it.from_us), min(overhang_end_us(own), it.to_us)
+            if from_us < to_us:
+                yield Shift(from_us, to_us, hidden == position)
 
 
 def of_tracks(

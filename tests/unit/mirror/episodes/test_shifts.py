@@ -59,6 +59,26 @@ def test_a_late_hand_over_takes_the_alarm_of_a_twin_that_was_related(carrier):
     assert peaks(carrier) == []
 
 
+def test_a_late_hand_over_takes_the_alarm_from_under_two_later_bindings(carrier):
+    start = carry_warm(carrier)
+    for days in (100, 200):
+        carrier.append(time_us=at(now(carrier) + 60))
+        carrier.run(op.bind_series("box", ["heat"], FOLLOWING, keep_days=days, replaces=True))
+    replace_rule(carrier, "heat")
+    assert peaks(carrier) == [("box", PEAK)]
+    carrier.hand("utility", start - 30)
+    assert peaks(carrier) == []
+
+
+def test_a_recovery_that_cuts_off_the_late_hand_over_returns_the_alarm(carrier):
+    start = carry_warm(carrier)
+    replace_rule(carrier, "load")
+    with cut_off(carrier):
+        carrier.hand("utility", start)
+        assert peaks(carrier) == []
+    assert peaks(carrier) == [("box", PEAK)]
+
+
 def test_a_new_hidden_series_leaves_the_alarm_that_another_series_raised(tmp_path):
     with closing(Carried(tmp_path, MAKER)) as it:
         carry_warm(it, BRIEF.replace("> 8", "> 8 || telemetry.load > 8"))
