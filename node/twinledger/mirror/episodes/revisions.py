@@ -85,8 +85,13 @@ def erase_taken(view: View, track: Track, height: int, store: Connection) -> lis
     query = select(column).filter_by(**key).where(column != track.rule_version).distinct()
     for version in store.scalars(query).all():
         inputs = inputs_of(view, condition_of(view, track.rule, version), track.twin_id)
-        found = (it for source in inputs.sources for it in shifts.of_series(source.bound, height))
-        if taken := [it[:2] for it in found if it.is_taken]:
+        taken = [
+            (shift.from_us, shift.to_us)
+            for source in inputs.sources
+            for shift in shifts.of_series(source.bound, height)
+            if shift.is_taken
+        ]
+        if taken:
             own = key | {"rule_version": version}
             gone += _erase_alarms(store, own, taken, holes=() if height else taken)
     return gone

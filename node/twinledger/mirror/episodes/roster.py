@@ -170,10 +170,10 @@ class Roster:
         """Brings other versions' alarms in line with the bindings after a height, of some twins."""
         if not self.is_private:
             return
-        for track, found in shifts.of_tracks(view, self, height, twin_ids):
-            if any(it.is_taken for it in found):
+        for track, track_shifts in shifts.of_tracks(view, self, height, twin_ids):
+            if any(it.is_taken for it in track_shifts):
                 self._erase_and_restore(partial(revisions.erase_taken, view, track, height))
-            if not all(it.is_taken for it in found):
+            if not all(it.is_taken for it in track_shifts):
                 self._repeat_terms(track)
 
     def _erase_and_restore(self, erase: Callable[[Connection], list[Alarm]]) -> None:

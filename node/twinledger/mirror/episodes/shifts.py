@@ -58,8 +58,8 @@ def of_tracks(
     relating = {it for (it,) in all_rows(view.connection, query)}
     for track in (it for it in tracks if it.terms_digest or it.next_term_height):
         related = _ever_related(view, track.twin_id) if track.rule in relating else ()
-        if found := [it for each in (track.twin_id, *related) for it in of_twin(each)]:
-            yield track, found
+        if shifts := [shift for twin_id in (track.twin_id, *related) for shift in of_twin(twin_id)]:
+            yield track, shifts
 
 
 def _ever_related(view: View, twin_id: str) -> list[str]:

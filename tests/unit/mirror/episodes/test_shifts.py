@@ -11,6 +11,9 @@ from tests.support.mirror.episodes import at, cut_off
 from tests.support.mirror.private_legs import BRIEF, PEAK, Carried, log_soon, now, replace_rule
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
+from twinledger.mirror.episodes import shifts
+from twinledger.mirror.reading.sql import bindings
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 pytestmark = pytest.mark.slow
 
@@ -34,6 +37,18 @@ def carry_warm(it, rule=BRIEF):
 
 def peaks(it):
     return [(each.twin_id, each.peak) for each in it.alarms()]
+
+
+@pytest.mark.parametrize("who", [MAKER, UTILITY], ids=["carrier", "owner"])
+def test_a_late_hand_over_takes_only_the_givers_time_and_none_of_the_owners(tmp_path, who):
+    with closing(Carried(tmp_path, who)) as it:
+        start, height = carry_warm(it), it.height
+        it.hand("utility", start)
+        taken = shifts.Shift(at(start), it.chain.now_us + SAMPLE_LEAD_US_MAX + 1, is_taken=True)
+        with it.view() as view:
+            series = bindings.find(view, "box", "telemetry/heat")
+        assert [*shifts.of_series(series, height)] == ([taken] if who is MAKER else [])
+        assert [*shifts.of_series(series, it.height)] == []
 
 
 @pytest.mark.parametrize(("series", "is_down"), [("heat", False), ("load", False), ("load", True)])
