@@ -120,13 +120,24 @@ class Database:
         """
         if self.path is not None and not os.path.exists(self.path):  # noqa: PTH110 - never raises
             raise LedgerError(Code.MIRROR_NOT_READY, f"{self.name} does not exist yet")
-        with typed_errors(self.name), self._readers.connect() as connection, ExitStack() as stack:
+        with typed_errors(self.name), self._reader() as connection, ExitStack() as stack:
             self._begin_snapshot(connection, time_limit_s, stack)
             if not connection.info.get("identified"):
                 if identify(connection, self.name, any_version=any_version) is None:
                     raise LedgerError(Code.MIRROR_NOT_READY, f"{self.name} is still empty")
                 connection.info["identified"] = not any_version
             yield connection
+
+    @contextmanager
+    def _reader(self) -> Iterator[Connection]:
+        """Lends a connection, and closes it afterwards if `close` has passed it over."""
+        pool = self._readers.pool
+        try:
+            with self._readers.connect() as connection:
+                yield connection
+        finally:
+            if pool is not self._readers.pool:
+                pool.dispose()
 
     def _begin_snapshot(
         self, connection: Connection, time_limit_s: float | None, stack: ExitStack
@@ -165,7 +176,7 @@ class Database:
             if self.path is None:
                 self._require_own_session(driver_of(connection))
                 self._lock_server(connection)
-            self._readers.dispose()  # they may have a file open that was deleted
+            self.close()  # the readers may have a file open that was deleted
             yield connection
 
     @contextmanager
@@ -248,8 +259,10 @@ class Database:
         return driver
 
     def close(self) -> None:
-        """Closes the readers' connections."""
-        self._readers.dispose()
+        """Closes the readers' connections; one that is in use, when its reader ends."""
+        pool = self._readers.pool
+        self._readers.dispose(close=False)  # first, so that no reader returns to it unnoticed
+        pool.dispose()
 
 
 def driver_of(connection: Connection) -> Any:

@@ -1,6 +1,7 @@
 """A database that cannot be used gives a typed error, and loses nothing."""
 
 import shutil
+import sqlite3
 import traceback
 from contextlib import closing
 from pathlib import Path
@@ -45,6 +46,19 @@ def assert_refused_untouched(url, code):
         with refused(code), database.reading():
             pass
     assert before == (database.path and database.path.read_bytes())
+
+
+@pytest.mark.parametrize("meanwhile", ["the database is closed", "a writer begins"])
+def test_a_reader_keeps_its_snapshot_and_leaves_no_connection_open(file: Path, meanwhile: str):
+    with closing(Database.open(file)) as database, database.reading() as connection:
+        driver = driver_of(connection)
+        if meanwhile == "a writer begins":
+            Writer(database, story().chain_id).close()
+        else:
+            database.close()
+        assert connection.exec_driver_sql("SELECT count(*) FROM blocks").scalar() == 2
+    with pytest.raises(sqlite3.ProgrammingError, match="closed database"):
+        driver.cursor()
 
 
 @pytest.mark.slow
