@@ -62,7 +62,9 @@ type Ledger struct {
 	submissions      atomic.Int64  // how many are running
 	singleCallsUntil atomic.Int64  // Unix microseconds; set when a node has no room for a stream
 	unplannedUntil   atomic.Int64  // likewise, when the own member's node does not answer about models
+	membersWithNodes atomic.Int64  // as the own member's node has counted them
 	loneWordWarning  sync.Once
+	profileWarning   sync.Once
 	unsavedWarning   sync.Once
 	models           cache[string, model]
 	twinModels       cache[string, twinModel]
@@ -189,6 +191,7 @@ func (l *Ledger) consortium(ctx context.Context, n *node) (*pb.GetConsortiumResp
 	if protocol, _ := canonicalInts(answer.Protocol); max(protocol["/before"], protocol["/version"]) >= 3 {
 		l.noteReporter(n)
 	}
+	l.noteMembers(n, answer.Members)
 	return answer, nil
 }
 

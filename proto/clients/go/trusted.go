@@ -3,11 +3,14 @@ package twinledger
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	pb "twinledger.example/twinledger/twinledgerv1"
 )
 
 // trustedAnswer asks a question that decides whether a recipient gets a sample. It returns the answer
@@ -15,7 +18,7 @@ import (
 //
 // Public samples must get through a single node, though, so the recipient's lone word can count.
 func trustedAnswer[T comparable](ctx context.Context, l *Ledger, recipient *node, try attempt[T]) (none T, _ error) {
-	enough, votes := max(2, needed(countMembers(l.nodes))), map[T][]*node{}
+	enough, votes := l.enoughMembers(), map[T][]*node{}
 	var own, spared []*node
 	others := []*node{recipient}
 	for _, n := range l.nodes {
@@ -55,6 +58,29 @@ func trustedAnswer[T comparable](ctx context.Context, l *Ledger, recipient *node
 	}
 	return none, cmp.Or[error](lone.err, errorf(ErrConnectionLost, "too few members' nodes agree on who may get "+
 		"the samples; this client needs your member's node, or those of several others"))
+}
+
+// enoughMembers returns how many other members must agree, however few the profile names.
+func (l *Ledger) enoughMembers() int {
+	return needed(max(2, countMembers(l.nodes), int(l.membersWithNodes.Load())))
+}
+
+// noteMembers counts the members that have nodes by the own member's word. Another's only causes a
+// warning, or one false claim could stop all writes.
+func (l *Ledger) noteMembers(n *node, members []*pb.Member) {
+	count := 0
+	for _, member := range members {
+		count += min(1, len(member.Nodes))
+	}
+	if n.isOwn() {
+		l.membersWithNodes.Store(int64(count))
+	} else if needed(count) > l.enoughMembers() {
+		l.profileWarning.Do(func() {
+			slog.Warn(fmt.Sprintf("twinledger: the profile names %d of the %d members that have nodes, says %s. "+
+				"Too few could then confirm which series are private. Get a new profile from your member's node.",
+				countMembers(l.nodes), count, n.member))
+		})
+	}
 }
 
 // takesLoneWord reports whether too few agreeing nodes are enough. They are if nobody has ever told of

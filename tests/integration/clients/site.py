@@ -64,14 +64,14 @@ class ForeignNode(LyingNode):
     A token names the node that it is for, so it sends the admin's in place of the client's.
     """
 
-    def __init__(self, site: Site, node_id: str = "other-1") -> None:
+    def __init__(self, site: Site, node_id: str = "other-1", *, insecure: bool = False) -> None:
         self.received = bytearray()
         self._channel = site.node.channel
         node: Any = copy(site.node)
         node.node_id, node.held = node_id, {node_id: node.held[node.node_id]}
         shapes = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
         node.bare_channel = SimpleNamespace(**{it: partial(self._method, it) for it in shapes})
-        super().__init__(node, METHODS)
+        super().__init__(node, METHODS, insecure=insecure)
 
     def _method(self, shape: str, path: str) -> Callable[..., Any]:
         def forward(request: Any, metadata: Any, **options: Any) -> Any:

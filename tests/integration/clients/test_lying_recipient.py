@@ -5,6 +5,7 @@ import math
 import warnings
 from collections.abc import Iterator
 from contextlib import ExitStack
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -15,6 +16,7 @@ from tests.support.clients.drivers import Client, ClientError, Driver, running_d
 from tests.support.nodes.lying_node import METHODS
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import (
+    Identity,
     LedgerError,
     LedgerWarning,
     Operation,
@@ -173,6 +175,92 @@ def test_a_member_that_poses_as_the_only_one_gets_samples_only_with_a_warning(
         with site.connect(captured, profile=profile_of(liar)) as client:
             client.call("submit", operations=messages(op.record(twin, SAMPLES)))
     assert capfd.readouterr().err.count("only other says which series are private") == 1
+
+
+@pytest.mark.parametrize("expects", ["0", "1"])
+@pytest.mark.parametrize("lie", [deny_all, deny_series])
+@pytest.mark.parametrize("insecure", [False, True])
+def test_the_only_member_with_nodes_gets_samples_only_with_a_warning(
+    site: Site, driver: Driver, secret: Operation, capfd, monkeypatch, insecure, lie, expects
+):
+    """A certified head shows no other, but that member could withhold the later heads."""
+    monkeypatch.setenv("TWINLEDGER_EXPECT_PROTOCOL_3", expects)
+    with (
+        running_driver(driver.language) as captured,
+        ForeignNode(site, site.node.node_id, insecure=insecure) as liar,
+    ):
+        liar.lie = lie
+        profile = replace(profile_of(liar), height=0, insecure=insecure)
+        with site.connect(captured, Identity.generate("guest/admin"), profile) as client:
+            if expects == "1":
+                is_kept_back(client, secret)
+            else:
+                with pytest.raises(ClientError):  # the ledger does not know the guest
+                    client.call("submit", operations=messages(secret))
+    is_sent = expects == "0"
+    assert (b"a secret" in liar.received) == is_sent
+    assert capfd.readouterr().err.count("only utility says which series are private") == is_sent
+
+
+@in_python
+@pytest.mark.parametrize("lie", [deny_all, deny_series])
+def test_python_without_a_profile_warns_of_a_node_that_names_no_other_member(
+    site: Site, twin: str, secret: Operation, lie
+):
+    with ForeignNode(site, insecure=True) as liar:
+        liar.lie = lie
+        with (
+            connect_sync(
+                liar.address, insecure=True, identity=site.admin, discover=False
+            ) as client,
+            pytest.warns(LedgerWarning, match="says which series are private"),
+            pytest.raises(LedgerError, match="IS_PRIVATE"),
+        ):
+            client.submit(secret)
+
+
+def claim_seven(method: str, answer):
+    if method == "ConsortiumService.GetConsortium":
+        answer.members.extend([answer.members[0]] * 6)
+    return answer
+
+
+@pytest.mark.parametrize("driver", ["go"], indirect=True)
+def test_go_counts_the_members_as_its_own_node_does_whatever_the_profile_lacks(
+    site: Site, driver: Driver, secret: Operation
+):
+    with (
+        ForeignNode(site, site.node.node_id) as own,
+        ForeignNode(site) as liar,
+        ForeignNode(site, "third-1") as accomplice,
+    ):
+        own.lie, liar.lie, accomplice.lie = claim_seven, deny_all, deny_all
+        with site.connect(driver, profile=profile_of(own, liar, accomplice)) as client:
+            own.refuse = stopping
+            is_kept_back(client, secret)
+    assert b"a secret" not in liar.received + accomplice.received
+
+
+@pytest.mark.parametrize("driver", ["go"], indirect=True)
+@pytest.mark.parametrize("have_nodes", [True, False])
+def test_go_goes_on_with_a_warning_if_another_member_counts_many_more_than_the_profile(
+    site: Site, driver: Driver, twin: str, capfd, have_nodes: bool
+):
+    def claim(method: str, answer):
+        if method == "ConsortiumService.GetConsortium" and not have_nodes:
+            answer.members[0].ClearField("nodes")
+        return claim_seven(method, answer)
+
+    with (
+        running_driver(driver.language) as captured,
+        ForeignNode(site) as other,
+        ForeignNode(site, "third-1") as third,
+    ):
+        other.lie = third.lie = claim
+        with site.connect(captured, profile=profile_of(other, third)) as client:
+            operations = op.create_twin(twin), op.record(twin, SAMPLES)
+            client.call("submit", operations=messages(*operations))
+    assert capfd.readouterr().err.count("the profile names 2 of the 7 members") == have_nodes
 
 
 def test_enough_members_that_deny_protocol_3_cause_no_warning(

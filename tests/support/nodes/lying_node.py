@@ -48,7 +48,12 @@ class LyingNode:
     """A proxy in front of a real node, using that node's key, as its operator could."""
 
     def __init__(
-        self, node: SingleNode, methods: list[MethodDescriptor], *, read_streams: bool = False
+        self,
+        node: SingleNode,
+        methods: list[MethodDescriptor],
+        *,
+        read_streams: bool = False,
+        insecure: bool = False,
     ) -> None:
         """Without `read_streams` it lacks them, so that how fast a test reads changes no call."""
         methods = [each for each in methods if read_streams or each.name not in READ_STREAMS]
@@ -68,7 +73,10 @@ class LyingNode:
         credentials = grpc.ssl_server_credentials(
             [(credential.key, to_pem(credential.certificate))]
         )
-        port = self._server.add_secure_port("127.0.0.1:0", credentials)
+        if insecure:
+            port = self._server.add_insecure_port("127.0.0.1:0")
+        else:
+            port = self._server.add_secure_port("127.0.0.1:0", credentials)
         self.address = f"127.0.0.1:{port}"
 
     def __enter__(self) -> Self:

@@ -8,6 +8,9 @@ no other member answers, and neither another member nor the user has ever told o
 Refusing would not stop that member from denying the protocol, and demanding a proof of it would
 make the writes of released programs depend on certification. The client warns instead, also if that
 member denies the protocol.
+
+The only member that has nodes is believed in everything, since there is nobody else to ask. It
+could withhold the heads that show later members, so the client warns of that too.
 """
 
 import asyncio
@@ -153,6 +156,7 @@ async def trusted_answers[Answer](
             alike = votes.setdefault(substance(answer), {})
             alike[session.member_of(node.endpoint)] = answer
             if len(alike) >= (members or _enough_members(session)):
+                warn_if_too_few(session, set() if members else {*alike})
                 return [*alike.values()]
         if not failures or (votes and failures[0].code is not Code.NOT_A_READER):
             failures.insert(0, LedgerError(Code.CONNECTION_LOST, _TOO_FEW))
@@ -187,7 +191,7 @@ def warn_if_too_few(session: Session, members: set[str]) -> None:
     """Warns once if samples go out on the word of other members that could all be lying."""
     if session.has_warned_of_lone_word or (session.identity and session.identity.member in members):
         return
-    if 0 < len(members) < _enough_members(session):
+    if 0 < len(members) < max(2, _enough_members(session)):
         session.has_warned_of_lone_word, who = True, " and ".join(sorted(members))
         text = _LONE_WORD.format(f"{who} {'say' if len(members) > 1 else 'says'}")
         warn([Finding("PRIVACY_UNCONFIRMED", text, member=min(members))], may_raise=False)
@@ -198,7 +202,7 @@ def _enough_members(session: Session) -> int:
     by_ledger = session.nodes.certified_members or set(session.owners.values())
     nodes = session.profile.nodes if session.profile else ()
     count = len(by_ledger | {names.owner_of(each.node_id) for each in nodes})
-    return needed(count if by_ledger else max(2, count))
+    return needed(count if by_ledger and not session.expects_protocol_3 else max(2, count))
 
 
 def _in_order(session: Session) -> list[RemoteNode]:

@@ -3,6 +3,7 @@
  * member's node, or else of so many members that one of them is honest.
  *
  * Public samples must get through a single node, though, so the recipient's lone word can count.
+ * So does that of the only member with nodes, which could withhold the heads that show later ones.
  */
 
 import { fail } from "../core/errors.js";
@@ -29,7 +30,8 @@ export async function trustedAnswer<T>(
   limit: Limit,
   attempt: Attempt<T>,
 ): Promise<T> {
-  const [own, enough] = [ownNode(session), session.nodes.neededForSamples];
+  const own = ownNode(session);
+  const enough = Math.max(session.nodes.neededForSamples, session.expectsProtocol3 ? 2 : 1);
   const rest = session.nodes.all.filter((node) => node !== recipient && node !== own);
   const spared = rest.filter(isSpared);
   const others = [recipient, ...rest.filter((node) => !spared.includes(node))];
@@ -50,17 +52,14 @@ export async function trustedAnswer<T>(
     node.sparedUntil = 0;
     const substance = JSON.stringify([reply.value]);
     const members = votes.getOrInsert(substance, new Set()).add(node.member);
+    if (!node.isOwn && enough === 1) warnOfLoneWord(session, [node.member]);
     return node.isOwn || members.size >= enough ? reply : undefined;
   };
   for (const group of [own ? [own] : [], others.slice(0, enough), others.slice(enough), spared]) {
     if (group === spared && takesLoneWord(session, recipient, [...votes.values()])) {
       const lone = (await replies.get(recipient)) as T;
-      // Also if they deny protocol 3, or that others have nodes: that could be their lie.
-      if (session.warnsOfLoneWord) {
-        session.warnsOfLoneWord = false;
-        const members = [...votes.values()].flatMap((each) => [...each]).sort();
-        warn(`only ${members.join(" and ")} ${members.length > 1 ? "say" : "says"} ${LONE_WORD}`);
-      }
+      const [agreeing = []] = votes.values();
+      warnOfLoneWord(session, [...agreeing].sort());
       // Silent nodes make the recipient look late. The next write must not start at them.
       for (const node of session.nodes.all.filter(isSpared)) session.nodes.demote(node);
       return lone;
@@ -81,6 +80,13 @@ function takesLoneWord(session: Session, recipient: RemoteNode, votes: Set<strin
   const reporting = [...session.reporters.members];
   const isAlone = [...reporting, ...(votes[0] ?? [])].every((it) => it === recipient.member);
   return !session.expectsProtocol3 && votes.length <= 1 && (reporting.length === 0 || isAlone);
+}
+
+/** Warns once, also if the members deny protocol 3, or that others have nodes: they could be lying. */
+function warnOfLoneWord(session: Session, members: string[]): void {
+  if (!session.warnsOfLoneWord) return;
+  session.warnsOfLoneWord = false;
+  warn(`only ${members.join(" and ")} ${members.length > 1 ? "say" : "says"} ${LONE_WORD}`);
 }
 
 /** Returns whether a node reports protocol 3, or that is more than one other member's claim. */
