@@ -6,6 +6,7 @@ import fcntl
 import os
 import re
 import sqlite3
+import threading
 import time
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
@@ -76,6 +77,7 @@ class Database:
         self.path = path
         self._parameters = parameters
         self._dialect = "sqlite://" if path else "postgresql+psycopg://"
+        self._returning = threading.RLock()  # a garbage collection may end an abandoned reader
         self._readers = create_engine(
             self._dialect,
             creator=self._connect_reader,
@@ -132,12 +134,15 @@ class Database:
     def _reader(self) -> Iterator[Connection]:
         """Lends a connection, and closes it afterwards if `close` has passed it over."""
         pool = self._readers.pool
-        try:
-            with self._readers.connect() as connection:
+        with self._readers.connect() as connection:
+            try:
                 yield connection
-        finally:
-            if pool is not self._readers.pool:
-                pool.dispose()
+            finally:
+                connection.rollback()  # it may wait for the server, so not under the lock
+                with self._returning:
+                    if pool is not self._readers.pool:
+                        connection.invalidate()
+                    connection.close()
 
     def _begin_snapshot(
         self, connection: Connection, time_limit_s: float | None, stack: ExitStack
@@ -260,9 +265,8 @@ class Database:
 
     def close(self) -> None:
         """Closes the readers' connections; one that is in use, when its reader ends."""
-        pool = self._readers.pool
-        self._readers.dispose(close=False)  # first, so that no reader returns to it unnoticed
-        pool.dispose()
+        with self._returning:
+            self._readers.dispose()  # this replaces the pool
 
 
 def driver_of(connection: Connection) -> Any:
