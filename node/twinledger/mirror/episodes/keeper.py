@@ -24,7 +24,14 @@ from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.roster import Roster
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
-from twinledger.mirror.episodes.stores import Head, destroy_private, private_store, read_head
+from twinledger.mirror.episodes.stores import (
+    Head,
+    destroy_private,
+    private_store,
+    read_checked,
+    read_head,
+    write_checked,
+)
 from twinledger.mirror.episodes.tracks import Stale, Track
 from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.view import View
@@ -151,8 +158,9 @@ class Keeper:
             self._write(lambda _: None)
         with self._reading(view) as store:
             head = read_head(store)
+            checked = read_checked(store) if self._is_private else head
             roster = Roster(store, is_private=self._is_private)
-        is_cut = not head.is_on_chain(view.connection)
+        is_cut = not all(it.is_on_chain(view.connection) for it in (head, checked))
         roster.note_bindings(view, 0 if is_cut else head.height)
         if is_cut or view.history_from > head.height + 1:
             roster.start_over(view, is_cut=is_cut)
@@ -279,6 +287,8 @@ class Keeper:
         )
         bulk.delete(store, episode_schema.head, [()])
         bulk.upsert(store, episode_schema.head, [self.head])
+        if self._is_private:
+            write_checked(store, self._checked)
 
     def _renew(self, table: AlarmTable, step: _Step, roster: Roster) -> list[Track]:
         """Stores a step's pieces, renews their alarms, and returns the tracks of those."""

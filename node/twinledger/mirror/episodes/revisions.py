@@ -12,6 +12,7 @@ from twinledger.mirror.episodes.losses import holes, possibly_used
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import block_time_us, inputs_of
 from twinledger.mirror.episodes.stores import Head
+from twinledger.mirror.episodes.terms import added_height
 from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
 
@@ -84,6 +85,8 @@ def erase_taken(view: View, track: Track, height: int, store: Connection) -> lis
     column = episode_schema.alarms.c.rule_version
     query = select(column).filter_by(**key).where(column != track.rule_version).distinct()
     for version in store.scalars(query).all():
+        if not added_height(view, track.rule, version):  # a recovery has cut it off
+            continue
         inputs = inputs_of(view, condition_of(view, track.rule, version), track.twin_id)
         taken = [
             (shift.from_us, shift.to_us)

@@ -26,7 +26,9 @@ from twinledger.mirror.reading.view import View
 FILE_NAME: Final = EPISODES_FILE
 _JOURNAL_NAME: Final = f"{FILE_NAME}-journal"
 _DAMAGE: Final = (Code.DATABASE_DAMAGED, Code.DATABASE_FOREIGN)
-_VERSION: Final = 1
+_VERSION: Final = 2
+_CHECKED: Final = "CREATE TABLE checked_block AS SELECT height, block_hash FROM episode_head"
+"""What version 2 adds."""
 _WAIT_S: Final = 15
 _SETTINGS: Final = ("secure_delete = ON", "temp_store = MEMORY", "journal_mode = PERSIST")
 
@@ -59,6 +61,21 @@ def read_head(store: Connection) -> Head:
     """Returns how far some tables have come; all zeros before their first step."""
     rows = all_rows(store, "SELECT * FROM episode_head")
     return Head(*rows[0]) if rows else Head()
+
+
+def read_checked(private: Connection) -> Head:
+    """Returns the newest block whose bindings may have taken or returned private alarms.
+
+    It is above the head while the lake lags.
+    """
+    rows = all_rows(private, "SELECT height, block_hash FROM checked_block")
+    return Head(*rows[0]) if rows else Head()
+
+
+def write_checked(private: Connection, checked: Head) -> None:
+    """Stores that block."""
+    private.exec_driver_sql("DELETE FROM checked_block")
+    private.exec_driver_sql("INSERT INTO checked_block VALUES (?, ?)", checked[:2])
 
 
 def report_of(heads: Iterable[Head], problem: str | None = None) -> EpisodesReport | None:
@@ -110,6 +127,8 @@ def write_private(folder: Path, store: Callable[[Connection], None]) -> None:
     with _transaction(path, "BEGIN IMMEDIATE") as (connection, version):
         if not version:
             episode_schema.metadata.create_all(connection, checkfirst=False)
+        if version < _VERSION:
+            connection.exec_driver_sql(_CHECKED)
             connection.exec_driver_sql(f"PRAGMA user_version = {_VERSION}")
         store(connection)
     with lake_errors(path):

@@ -1,5 +1,6 @@
 """A replaced version's alarms, when late hand-overs take a carrier's time or give it back."""
 
+import sqlite3
 from contextlib import closing
 
 import pytest
@@ -12,6 +13,8 @@ from tests.support.mirror.private_legs import BRIEF, PEAK, Carried, log_soon, no
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes import shifts
+from twinledger.mirror.episodes.roster import Roster
+from twinledger.mirror.episodes.stores import FILE_NAME
 from twinledger.mirror.reading.sql import bindings
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
@@ -92,6 +95,53 @@ def test_a_recovery_that_cuts_off_the_late_hand_over_returns_the_alarm(carrier):
         carrier.hand("utility", start)
         assert peaks(carrier) == []
     assert peaks(carrier) == [("box", PEAK)]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("receiver", ["utility", "maker"], ids=["taken", "returned"])
+def test_a_recovery_undoes_a_hand_over_that_the_lake_has_not_taken_in(carrier, receiver, restarts):
+    start = carry_warm(carrier)
+    replace_rule(carrier, "load")
+    if receiver == "maker":
+        carrier.hand("utility", start)
+    before, (_, private) = peaks(carrier), carrier.keepers.both
+    with cut_off(carrier):
+        operation, by = handing(carrier.chain, receiver, at(start + 1), "box")
+        carrier.run(operation, by=by)
+        assert not all(carrier.keepers.step(private, carrier.kept.now_us()) for _ in range(200))
+        assert private.head.height < carrier.height
+    if restarts:
+        carrier.restart()
+    assert peaks(carrier) == before == ([] if receiver == "maker" else [("box", PEAK)])
+
+
+def test_a_recovery_that_cuts_off_two_versions_of_a_rule_drops_their_alarms(carrier):
+    carry_warm(carrier)
+    for receiver in ("utility", "maker"):
+        carrier.hand(receiver, now(carrier))
+        carrier.append(time_us=at(now(carrier) + 60))
+    with cut_off(carrier):
+        carrier.adopt(BRIEF.replace("8", "9"), 3)
+        carrier.append(time_us=at(now(carrier) + 30))
+        log_soon(carrier, 50.0)
+        carrier.append(time_us=at(now(carrier) + 30))
+        carrier.adopt(BRIEF.replace("8", "99"), 4)
+        assert len(peaks(carrier)) == 2
+    assert peaks(carrier) == [("box", PEAK)]
+
+
+def test_a_private_file_of_version_1_keeps_its_alarms_and_is_not_scanned_again(
+    carrier, monkeypatch
+):
+    carry_warm(carrier)
+    before = carrier.alarms()
+    with closing(sqlite3.connect(carrier.kept.lake.folder.with_name(FILE_NAME))) as file:
+        file.executescript("DROP TABLE checked_block; PRAGMA user_version = 1")
+        monkeypatch.delattr(Roster, "start_over")
+        carrier.restart()
+        carrier.run(op.create_twin("later"))
+        assert carrier.alarms() == before != []
+        assert file.execute("SELECT height FROM checked_block").fetchall() == [(carrier.height,)]
 
 
 def test_a_new_hidden_series_leaves_the_alarm_that_another_series_raised(tmp_path):
