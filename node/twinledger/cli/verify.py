@@ -14,7 +14,7 @@ import click
 
 from twinledger.cli import verify_page
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.failures import error_json, report
+from twinledger.cli.shell.failures import report, report_json
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import explains, print_json, wants_json
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
@@ -303,8 +303,7 @@ def _reporting_failure() -> Iterator[None]:
         error = LedgerError(failure.code, legible(failure.detail))  # it may quote the file
         summary = sentences(f"failure[{error.code.name}]")
         if wants_json():
-            content = {**error_json(error), "proven": False, "summary": summary}
-            click.echo(json.dumps(content), err=True)
+            report_json(error, proven=False, summary=summary)
         else:
             click.echo(_section("NOT PROVEN", summary) + "\n", err=True)
             report(error)

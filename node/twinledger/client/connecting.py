@@ -229,6 +229,8 @@ class _Connector:
                 # Without TLS, an address is only as trustworthy as the node that reported it.
                 nodes = Consortium.decode(response.record).nodes
                 session.owners = {each.client_address: member for member, each in nodes}
+                if not session.profile and len({*session.owners.values()}) == 1:  # also by tunnels
+                    session.owners |= dict.fromkeys(session.nodes.addresses, nodes[0][0])
             own = [*filter(session.is_own, session.nodes.endpoints)]
             is_believed = node.endpoint in own or not own or node.endpoint.certificate is None
             session.note_protocol(node.endpoint, response.protocol, is_believed=is_believed)

@@ -44,6 +44,7 @@ type node struct {
 	questions    questions
 	sparedUntil  atomic.Int64 // Unix microseconds; set when it fails to say what is private
 	hasProtocol3 atomic.Bool  // whether it has ever said that this is agreed
+	hasCounted   atomic.Bool  // whether it has told how many members have nodes
 
 	tokensMu sync.Mutex
 	tokens   map[string]token // by method

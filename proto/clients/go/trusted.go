@@ -66,15 +66,16 @@ func (l *Ledger) enoughMembers() int {
 }
 
 // noteMembers counts the members that have nodes by the own member's word. Another's only causes a
-// warning, or one false claim could stop all writes.
+// warning, or one false claim could stop all writes. The own one's does too: a restart forgets it.
 func (l *Ledger) noteMembers(n *node, members []*pb.Member) {
 	count := 0
 	for _, member := range members {
 		count += min(1, len(member.Nodes))
 	}
-	if n.isOwn() {
+	if n.hasCounted.Store(true); n.isOwn() {
 		l.membersWithNodes.Store(int64(count))
-	} else if needed(count) > l.enoughMembers() {
+	}
+	if needed(count) > max(2, needed(countMembers(l.nodes))) {
 		l.profileWarning.Do(func() {
 			slog.Warn(fmt.Sprintf("twinledger: the profile names %d of the %d members that have nodes, says %s. "+
 				"Too few could then confirm which series are private. Get a new profile from your member's node.",
@@ -150,9 +151,9 @@ func askAtOnce[T any](ctx context.Context, l *Ledger, nodes []*node, recipient *
 	return replies
 }
 
-// learnProtocol notes protocol 3, if a node reports it in time.
+// learnProtocol notes protocol 3 and the number of members, if a node reports them in time.
 func (l *Ledger) learnProtocol(ctx context.Context, n *node, patience time.Duration) {
-	if !l.hasProtocol3At(n) {
+	if !l.hasProtocol3At(n) || !n.hasCounted.Load() {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		l.consortium(ctx, n)

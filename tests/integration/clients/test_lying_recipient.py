@@ -1,6 +1,7 @@
 """Another member's lone word releases only public samples, and only if there is no better one."""
 
 import asyncio
+import json
 import math
 import warnings
 from collections.abc import Iterator
@@ -11,6 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.integration.clients.site import ForeignNode, Site, fails, messages, profile_of
+from tests.support.cli.user import User, until
 from tests.support.client.fake_node import Refusal
 from tests.support.clients.drivers import Client, ClientError, Driver, running_driver
 from tests.support.nodes.lying_node import METHODS
@@ -147,10 +149,10 @@ def test_too_few_members_that_deny_protocol_3_get_samples_only_with_a_warning(
     site: Site, driver: Driver, ledger: SyncLedger, twin: str, capfd, answering, down, who
 ):
     ledger.twins.create(twin)
-    with ExitStack() as stack:
-        silent = [stack.enter_context(ForeignNode(site, f"down{it}-1")) for it in range(down)]
     with running_driver(driver.language) as captured, ExitStack() as stack:
         liars = [stack.enter_context(ForeignNode(site, f"{it}-1")) for it in answering]
+        with ExitStack() as ended:  # after the liars, which could else get one of these ports
+            silent = [ended.enter_context(ForeignNode(site, f"down{it}-1")) for it in range(down)]
         for liar in liars:
             liar.lie = deny_all
         with site.connect(captured, profile=profile_of(*liars, *silent)) as client:
@@ -203,20 +205,54 @@ def test_the_only_member_with_nodes_gets_samples_only_with_a_warning(
 
 
 @in_python
-@pytest.mark.parametrize("lie", [deny_all, deny_series])
-def test_python_without_a_profile_warns_of_a_node_that_names_no_other_member(
-    site: Site, twin: str, secret: Operation, lie
+@pytest.mark.parametrize("is_own", [False, True])
+def test_python_without_a_profile_warns_of_the_only_member_unless_that_is_its_own(
+    site: Site, secret: Operation, recwarn, is_own: bool
 ):
-    with ForeignNode(site, insecure=True) as liar:
-        liar.lie = lie
+    identity = site.admin if is_own else Identity.generate("guest/admin")
+    with ForeignNode(site, insecure=True) as tunnel:
+        tunnel.lie = deny_all
         with (
             connect_sync(
-                liar.address, insecure=True, identity=site.admin, discover=False
+                tunnel.address, insecure=True, identity=identity, discover=False
             ) as client,
-            pytest.warns(LedgerWarning, match="says which series are private"),
-            pytest.raises(LedgerError, match="IS_PRIVATE"),
+            pytest.raises(LedgerError, match="IS_PRIVATE" if is_own else "UNKNOWN_SIGNER"),
         ):
             client.submit(secret)
+    assert sum("says which series" in str(each.message) for each in recwarn) == (not is_own)
+
+
+@in_python
+@pytest.mark.usefixtures("secret")
+def test_an_import_that_its_plan_refuses_has_still_warned_of_the_lone_word(site: Site, write):
+    with ForeignNode(site) as liar:
+        liar.lie = deny_all
+        with (
+            pytest.warns(LedgerWarning, match="only other says which"),
+            pytest.raises(LedgerError, match="IMPORT_REFUSED"),
+        ):
+            write("import", liar)
+
+
+@in_python
+@pytest.mark.usefixtures("secret")
+@pytest.mark.parametrize(
+    "command", ["twin record TWIN pulse 1", "import day.csv --twin TWIN --yes"]
+)
+def test_a_command_that_fails_after_a_lone_word_has_the_warning_in_its_json(
+    site: Site, twin: str, tmp_path, monkeypatch, command: str
+):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "day.csv").write_text("time,pulse\n2025-01-01T12:00Z,1\n")
+    site.admin.save(tmp_path / "key")
+    with ForeignNode(site) as liar:
+        liar.lie = deny_all
+        replace(profile_of(liar), key=tmp_path / "key").save(tmp_path / "p.toml")
+        words = command.replace("TWIN", twin).split()
+        result = User().attempt(*words, "--profile", "p.toml", "--json")
+    answer = json.loads(result.stderr.splitlines()[-1])
+    assert result.exit_code == 1
+    assert [each["code"] for each in answer["findings"]].count("PRIVACY_UNCONFIRMED") == 1
 
 
 def claim_seven(method: str, answer):
@@ -226,19 +262,24 @@ def claim_seven(method: str, answer):
 
 
 @pytest.mark.parametrize("driver", ["go"], indirect=True)
-def test_go_counts_the_members_as_its_own_node_does_whatever_the_profile_lacks(
-    site: Site, driver: Driver, secret: Operation
+def test_go_counts_the_members_as_its_own_node_does_and_warns_of_a_profile_that_lacks_them(
+    site: Site, driver: Driver, twin: str, secret: Operation, files, capfd
 ):
-    with (
-        ForeignNode(site, site.node.node_id) as own,
-        ForeignNode(site) as liar,
-        ForeignNode(site, "third-1") as accomplice,
-    ):
-        own.lie, liar.lie, accomplice.lie = claim_seven, deny_all, deny_all
-        with site.connect(driver, profile=profile_of(own, liar, accomplice)) as client:
-            own.refuse = stopping
+    files.reporters.write_text(files.line)  # so it has no need to ask for the protocol
+    with running_driver(driver.language) as captured, ForeignNode(site, "third-1") as accomplice:
+        files.own.lie, accomplice.lie = claim_seven, deny_all
+        profile_of(files.liar, accomplice, files.own).save(files.paths[0])
+        with captured.connect(*files.paths, discover=False) as client:
+            public = op.record(twin, {"heat": [(TIME_US, 1)]})
+
+            def has_warned() -> bool:  # a busy own node is passed over
+                client.call("submit", operations=messages(public))
+                return "the profile names 3 of the 7 members" in capfd.readouterr().err
+
+            until(has_warned, "the warning")
+            files.own.refuse = stopping
             is_kept_back(client, secret)
-    assert b"a secret" not in liar.received + accomplice.received
+    assert b"a secret" not in files.liar.received + accomplice.received
 
 
 @pytest.mark.parametrize("driver", ["go"], indirect=True)

@@ -1,6 +1,5 @@
 """Prints why an import cannot go on: all questions, and the commands that settle them."""
 
-import json
 import os
 import shutil
 import sys
@@ -14,7 +13,7 @@ import click
 from rich.cells import cell_len, set_cell_size
 
 from twinledger.cli.exchange.next_commands import answer_words, import_command, with_answers
-from twinledger.cli.shell.failures import error_json, report
+from twinledger.cli.shell.failures import report, report_json
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.table_options import placeholder
 from twinledger.client import ImportPlan, LedgerError
@@ -181,8 +180,7 @@ def _command_lines(commands: Sequence[_Next]) -> Iterator[str]:
 
 
 def _print_json(error: LedgerError, commands: Sequence[_Next], **more: object) -> None:
-    content = error_json(error) | more | {"commands": [each._asdict() for each in commands]}
-    click.echo(json.dumps(content), err=True)
+    report_json(error, **more, commands=[each._asdict() for each in commands])
 
 
 def _question_lines(inquiry: Inquiry) -> Iterator[str]:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import click
 
 from twinledger.cli.shell.advice import completed, forget_option
-from twinledger.cli.shell.output import print_sentence, wants_json
+from twinledger.cli.shell.output import print_sentence, wants_json, warnings_json
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -16,12 +16,17 @@ def report(error: LedgerError) -> None:
     if error.code is Code.NO_SUCH_NODE:
         forget_option("--node")
     if wants_json():
-        click.echo(json.dumps(error_json(error)), err=True)
+        report_json(error)
     elif error.code is Code.PLATFORM_UNSUPPORTED:
         click.echo(f"Error {error.code}: {error.message} {error.next_step}", err=True)
     else:
         text = f"Error {error.code}: {error.message}\n  Next: {error.next_step}"
         print_sentence(completed(text), err=True)
+
+
+def report_json(error: LedgerError, **more: object) -> None:
+    """Writes an error as one JSON object, with more entries and the warnings that came before."""
+    click.echo(json.dumps(error_json(error) | warnings_json([]) | more), err=True)
 
 
 def error_json(error: LedgerError) -> dict[str, object]:

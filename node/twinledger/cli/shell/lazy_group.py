@@ -107,9 +107,12 @@ class LazyGroup(ExampledGroup):
             return self._invoke(ctx)
         if "--json" in ctx.args:
             use_json()  # even if the command line cannot be parsed as far as that option
+        with sdk_warnings_printed():
+            return self._invoke_and_report(ctx)
+
+    def _invoke_and_report(self, ctx: click.Context) -> Any:
         try:
-            with sdk_warnings_printed():
-                return self._invoke(ctx)
+            return self._invoke(ctx)
         except LedgerError as error:
             report(error)
             ctx.exit(1)

@@ -10,7 +10,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import completed
-from twinledger.client.internal.connection import redirected
+from twinledger.client.internal.connection import displayed_by
 from twinledger.inputs.findings import Finding, Weight, reported
 from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.ledger.json_form import to_json
@@ -163,16 +163,14 @@ class _SdkWarnings:
 
 @contextmanager
 def sdk_warnings_printed() -> Iterator[None]:
-    """Prints the SDK's warnings during a command; an error in JSON stays alone on its stream."""
+    """Prints the SDK's warnings during a command, and at its end those that no JSON has taken."""
     meta = click.get_current_context().meta
     meta[_WARNINGS] = warnings = _SdkWarnings(meta)
     try:
-        with redirected(warnings.add):
+        with displayed_by(warnings.add):
             yield
-    except click.exceptions.Exit:
+    finally:
         print_warnings(warnings.take())
-        raise
-    print_warnings(warnings.take())
 
 
 def leave_to_explain(is_secondary: Callable[[Finding], bool]) -> None:

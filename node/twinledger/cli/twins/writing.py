@@ -1,7 +1,6 @@
 """The `twinledger twin` commands that change twins. Each submits one transaction."""
 
 import functools
-import json
 from collections.abc import Callable, Collection, Mapping
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
@@ -25,7 +24,7 @@ from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import public_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.failures import error_json
+from twinledger.cli.shell.failures import report_json
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import fleet_notes, read_warnings
@@ -464,5 +463,5 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     except client.DoesNotFit as error:
         if not wants_json():
             raise
-        click.echo(json.dumps({**error_json(error), "misfits": to_json(error.misfits)}), err=True)
+        report_json(error, misfits=to_json(error.misfits))
         raise click.exceptions.Exit(1) from error
