@@ -6,7 +6,6 @@ import fcntl
 import os
 import re
 import sqlite3
-import threading
 import time
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
@@ -77,7 +76,6 @@ class Database:
         self.path = path
         self._parameters = parameters
         self._dialect = "sqlite://" if path else "postgresql+psycopg://"
-        self._returning = threading.RLock()  # a garbage collection may end an abandoned reader
         self._readers = create_engine(
             self._dialect,
             creator=self._connect_reader,
@@ -133,16 +131,17 @@ class Database:
     @contextmanager
     def _reader(self) -> Iterator[Connection]:
         """Lends a connection, and closes it afterwards if `close` has passed it over."""
-        pool = self._readers.pool
-        with self._readers.connect() as connection:
-            try:
-                yield connection
-            finally:
-                connection.rollback()  # it may wait for the server, so not under the lock
-                with self._returning:
-                    if pool is not self._readers.pool:
-                        connection.invalidate()
-                    connection.close()
+        pool, is_closed = self._readers.pool, False
+        try:
+            with self._readers.connect() as connection:
+                try:
+                    yield connection
+                finally:
+                    if is_closed := pool is not self._readers.pool:
+                        connection.invalidate()  # a reader that waits there then gets a new one
+        finally:
+            if not is_closed and pool is not self._readers.pool:  # while it was returning
+                pool.dispose()
 
     def _begin_snapshot(
         self, connection: Connection, time_limit_s: float | None, stack: ExitStack
@@ -265,8 +264,9 @@ class Database:
 
     def close(self) -> None:
         """Closes the readers' connections; one that is in use, when its reader ends."""
-        with self._returning:
-            self._readers.dispose()  # this replaces the pool
+        pool = self._readers.pool
+        self._readers.dispose(close=False)  # first, so that no reader returns to it unnoticed
+        pool.dispose()
 
 
 def driver_of(connection: Connection) -> Any:
