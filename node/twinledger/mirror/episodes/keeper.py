@@ -113,7 +113,7 @@ class Keeper:
         self._roster, now_us = roster, step.head.time_us
         roster.note_taken(step.head.height)
         timed = (it for it in self._timed if not it.is_sealed)
-        resting = [it.retry_us for it in roster.busy]
+        resting = [it.retry_us for it in roster.begun(step.head.height)]
         self.wake_us = min([self._alarms_us, *resting, *(it.wake_us for it in timed)])
         self.problem = self.problem if any(resting) else None
         return goal >= step.head.height and bool(
@@ -227,7 +227,7 @@ class Keeper:
     def _work_off(self, step: _Step, roster: Roster) -> None:
         """Gives some tracks a turn: first those whose newest readings wait."""
         now_us = step.head.time_us
-        ready = [it for it in roster.busy if it.retry_us <= now_us]
+        ready = [it for it in roster.begun(step.head.height) if it.retry_us <= now_us]
         self._turns += 1
         first = [it for it in ready if not it.scanners] if self._turns % _TURNS else []
         if not (tracks := (first or ready)[:_TRACKS_AT_ONCE]):

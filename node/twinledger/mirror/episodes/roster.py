@@ -100,6 +100,13 @@ class Roster:
             self.changed.add(track)
         self.writes.append(partial(revisions.forget_cut, view) if is_cut else lambda _: None)
 
+    def begun(self, height: int) -> list[Track]:
+        """Returns the busy tracks whose term has begun by a height.
+
+        A later term's alarms would rest on that height, and outlast a recovery that ends the term.
+        """
+        return [it for it in self.busy if it.since_height <= height]
+
     def touch(self, track: Track) -> None:
         """Notes that a track's row has changed."""
         self.changed.add(track)

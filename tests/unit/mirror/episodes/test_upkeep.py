@@ -2,6 +2,7 @@
 
 import shutil
 import struct
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -114,6 +115,23 @@ def test_after_a_recovery_a_rule_binds_a_twin_as_the_remaining_blocks_say(box, l
         box.send(spell(40))
     assert len(box.alarms()) == (lost == "its end")
     assert not has_peak(box)
+
+
+@pytest.mark.parametrize("is_cut", [False, True])
+@pytest.mark.slow
+def test_a_rule_raises_no_alarm_before_its_own_block_is_taken_in(box, monkeypatch, is_cut):
+    box.adopt()
+    box.send(spell(0)[:-1])
+    box.settle()
+    keeper, names = box.keepers.both[box.is_private], ["warm"] if is_cut else ["mild", "warm"]
+    with cut_off(box) if is_cut else nullcontext(), monkeypatch.context() as lagging:
+        box.append(time_us=box.chain.now_us + HOUR_US)
+        box.adopt(WARM.replace("warm", "mild").replace("10m", "2m"), 1, "other")
+        box.append(time_us=box.chain.now_us + HOUR_US)
+        lagging.setattr(keeper, "_goal", lambda *_: keeper.head.height)
+        assert not all(box.keepers.step(keeper, box.kept.now_us()) for _ in range(20))  # it rests
+    box.restart()
+    assert sorted(it.name for it in box.alarms()) == names
 
 
 def test_pruned_history_is_not_checked_and_later_readings_are(public):
