@@ -3,17 +3,16 @@
 Each is locked while it is in use, so the next run can delete those of a killed process.
 """
 
-import os
 import shutil
-import signal
 import tempfile
 import weakref
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO, Final
 
 from twinledger.files import platform
+from twinledger.files.termination import before_termination
 
 _PREFIX: Final = "twinledger-import-"
 _LOCK: Final = "lock"
@@ -53,18 +52,11 @@ def delete_abandoned(parent: Path | None = None, prefix: str = _PREFIX) -> None:
 def deleted_on_termination() -> Iterator[None]:
     """For a command: has SIGTERM and a closed terminal delete its folders before they end it."""
 
-    def end(number: int, _frame: object) -> None:
+    def delete() -> None:
         for folder in [*_in_use]:
             shutil.rmtree(folder, ignore_errors=True)
-        signal.signal(number, signal.SIG_DFL)
-        signal.raise_signal(number)
-        os._exit(128 + number)  # a container's first process survives that signal
 
-    with ExitStack() as stack:
-        for number in platform.termination_signals():
-            if signal.getsignal(number) is signal.SIG_DFL:
-                with suppress(ValueError):  # outside the main thread
-                    stack.callback(signal.signal, number, signal.signal(number, end))
+    with before_termination(delete):
         yield
 
 

@@ -10,5 +10,5 @@ same for files that a user names; raises LedgerError), and ``paths`` (whether a 
 file whose content the package itself ships. ``extras`` tells how to install a library that a
 format, a key or a command needs. ``platform`` holds what differs between Linux, macOS and Windows,
 ``windows`` its calls into that system, and ``shells`` the patterns and quotes of its shells.
-``access_lists`` reads and narrows Linux's access lists.
+``access_lists`` reads and narrows Linux's access lists. ``termination`` tidies up after SIGTERM.
 """

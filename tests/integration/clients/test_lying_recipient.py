@@ -3,16 +3,20 @@
 import asyncio
 import json
 import math
+import signal
+import subprocess
+import sys
 import warnings
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from tests.integration.clients.site import ForeignNode, Site, fails, messages, profile_of
-from tests.support.cli.user import User, until
+from tests.support.cli.user import WITHIN_S, User, until
 from tests.support.client.fake_node import Refusal
 from tests.support.clients.drivers import Client, ClientError, Driver, running_driver
 from tests.support.nodes.lying_node import METHODS
@@ -253,6 +257,29 @@ def test_a_command_that_fails_after_a_lone_word_has_the_warning_in_its_json(
     answer = json.loads(result.stderr.splitlines()[-1])
     assert result.exit_code == 1
     assert [each["code"] for each in answer["findings"]].count("PRIVACY_UNCONFIRMED") == 1
+
+
+@in_python
+@pytest.mark.parametrize("end", ["SIGTERM", "a full disk"])
+def test_a_command_with_json_that_cannot_print_its_answer_still_warns_of_the_lone_word(
+    site: Site, ledger: SyncLedger, twin: str, files, end: str
+):
+    def terminate(method: str, answer):
+        if end == "SIGTERM" and b"a secret" in files.liar.received:
+            process.terminate()
+            process.wait(WITHIN_S)
+        return deny_all(method, answer)
+
+    ledger.twins.create(twin)
+    files.liar.lie = terminate
+    replace(profile_of(files.liar), key=files.paths[1]).save(files.paths[0])
+    words = "twin", "record", twin, "pulse", "a secret", "--profile", files.paths[0], "--json"
+    command = [sys.executable, "-m", "twinledger.cli", *words]
+    with Path("/dev/full").open("w") as full:
+        process = subprocess.Popen(command, stdout=full, stderr=subprocess.PIPE, text=True)
+        _, errors = process.communicate(timeout=WITHIN_S)
+    assert process.returncode == (-signal.SIGTERM if end == "SIGTERM" else 1)
+    assert "only other says which series are private" in errors
 
 
 def claim_seven(method: str, answer):

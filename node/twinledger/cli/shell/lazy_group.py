@@ -10,7 +10,7 @@ from click.shell_completion import CompletionItem
 
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import report
-from twinledger.cli.shell.output import sdk_warnings_printed, use_json, wants_json
+from twinledger.cli.shell.output import repeat_warnings, sdk_warnings_printed, use_json, wants_json
 from twinledger.files.extras import missing_extra, require_platform
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
@@ -122,6 +122,7 @@ class LazyGroup(ExampledGroup):
             report(LedgerError(Code.BAD_REQUEST, error.format_message()))
             ctx.exit(2)
         except OSError as error:
+            repeat_warnings()
             if error.errno not in _OUTPUT_ERRORS:
                 raise
             report(LedgerError(_OUTPUT_ERRORS[error.errno], f"output: {error.strerror}"))

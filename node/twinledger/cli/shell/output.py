@@ -4,13 +4,14 @@ import json
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from typing import Any, Final
 
 import click
 
 from twinledger.cli.shell.advice import completed
 from twinledger.client.internal.connection import displayed_by
+from twinledger.files.termination import before_termination
 from twinledger.inputs.findings import Finding, Weight, reported
 from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.ledger.json_form import to_json
@@ -141,8 +142,9 @@ class _SdkWarnings:
     People get them at once. With `--json` they wait for the next object that has `warnings`.
     """
 
-    def __init__(self, meta: dict[str, Any]) -> None:
-        self._meta = meta
+    def __init__(self, meta: dict[str, Any], until_the_end: ExitStack) -> None:
+        self._meta, self._until_the_end = meta, until_the_end
+        self.last_taken: list[str] = []
         self._seen: set[str] = set()
         self.waiting: list[str] = []
 
@@ -154,23 +156,35 @@ class _SdkWarnings:
         self._seen.add(text)
         self.waiting.append(Finding(text.code, completed(text), text.weight, **text.fields))
         if _JSON not in self._meta or len(self.waiting) >= _WARNINGS_MAX:
-            print_warnings(self.take())
+            self.print()
+        elif text.code == "PRIVACY_UNCONFIRMED":  # the samples leave before the command ends
+            self._until_the_end.enter_context(before_termination(self.print))
 
     def take(self) -> list[str]:
         taken, self.waiting = self.waiting, []
+        self.last_taken = taken or self.last_taken
         return taken
+
+    def print(self) -> None:
+        waiting, self.waiting = self.waiting, []
+        print_warnings(waiting)
 
 
 @contextmanager
 def sdk_warnings_printed() -> Iterator[None]:
     """Prints the SDK's warnings during a command, and at its end those that no JSON has taken."""
     meta = click.get_current_context().meta
-    meta[_WARNINGS] = warnings = _SdkWarnings(meta)
-    try:
+    with ExitStack() as stack:
+        meta[_WARNINGS] = warnings = _SdkWarnings(meta, stack)
+        stack.callback(warnings.print)
         with displayed_by(warnings.add):
             yield
-    finally:
-        print_warnings(warnings.take())
+
+
+def repeat_warnings() -> None:
+    """Has the warnings of the last JSON object wait again, since it may not have been printed."""
+    warnings = click.get_current_context().meta[_WARNINGS]
+    warnings.waiting[:0] = warnings.last_taken
 
 
 def leave_to_explain(is_secondary: Callable[[Finding], bool]) -> None:
