@@ -130,7 +130,7 @@ def test_a_rule_raises_no_alarm_before_its_own_block_is_taken_in(box, monkeypatc
         box.append(time_us=box.chain.now_us + HOUR_US)
         lagging.setattr(keeper, "_goal", lambda *_: keeper.head.height)
         assert not all(box.keepers.step(keeper, box.kept.now_us()) for _ in range(20))  # it rests
-    box.restart()
+    box.append(time_us=box.chain.now_us + 3 * HOUR_US)
     assert sorted(it.name for it in box.alarms()) == names
 
 
