@@ -6,6 +6,7 @@ import fcntl
 import os
 import re
 import sqlite3
+import threading
 import time
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
@@ -76,6 +77,7 @@ class Database:
         self.path = path
         self._parameters = parameters
         self._dialect = "sqlite://" if path else "postgresql+psycopg://"
+        self._closing = threading.Lock()
         self._readers = create_engine(
             self._dialect,
             creator=self._connect_reader,
@@ -264,8 +266,9 @@ class Database:
 
     def close(self) -> None:
         """Closes the readers' connections; one that is in use, when its reader ends."""
-        pool = self._readers.pool
-        self._readers.dispose(close=False)  # first, so that no reader returns to it unnoticed
+        with self._closing:
+            pool = self._readers.pool
+            self._readers.dispose(close=False)  # first, so that no reader returns to it unnoticed
         pool.dispose()
 
 
