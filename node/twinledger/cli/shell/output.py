@@ -1,10 +1,12 @@
 """Prints the output of commands: JSON for programs, plain lines and tables for people."""
 
 import json
+import select
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from functools import partial
 from typing import Any, Final
 
 import click
@@ -25,6 +27,7 @@ _ABRIDGED: Final = "twinledger.cli.abridged"
 _WARNINGS: Final = "twinledger.cli.warnings"
 _SECONDARY: Final = "twinledger.cli.secondary"
 _WARNINGS_MAX: Final = 1000
+_BLOCKED_SECONDS: Final = 1.0
 _FACTS: Final = frozenset(
     {"FLEET_RULE_ENDS", "FLEET_RULE_STARTS", "POLICY_STAYS", "RULE_IS_IDLE", "RULE_STARTS"}
 )
@@ -82,12 +85,18 @@ def print_answer(content: Any, text: str) -> None:
 
 def print_json(content: Any) -> None:
     """Prints records, messages or plain data as one JSON document (docs/json.md)."""
-    click.echo(json.dumps(to_json(content), indent=2, allow_nan=False))
+    _print_document(content, indent=2)
 
 
 def print_json_line(content: Any) -> None:
     """Prints like `print_json` on a single line, for commands that print many documents."""
-    click.echo(json.dumps(to_json(content), allow_nan=False))
+    _print_document(content, indent=None)
+
+
+def _print_document(content: Any, indent: int | None) -> None:
+    click.echo(json.dumps(to_json(content), indent=indent, allow_nan=False))
+    if (ctx := click.get_current_context(silent=True)) and _WARNINGS in ctx.meta:
+        ctx.meta[_WARNINGS].unprinted.clear()
 
 
 def print_fields(fields: Iterable[tuple[str, Any]]) -> None:
@@ -144,7 +153,7 @@ class _SdkWarnings:
 
     def __init__(self, meta: dict[str, Any], until_the_end: ExitStack) -> None:
         self._meta, self._until_the_end = meta, until_the_end
-        self.last_taken: list[str] = []
+        self.unprinted: list[str] = []
         self._seen: set[str] = set()
         self.waiting: list[str] = []
 
@@ -154,20 +163,27 @@ class _SdkWarnings:
         if len(self._seen) >= _WARNINGS_MAX:
             self._seen.clear()
         self._seen.add(text)
-        self.waiting.append(Finding(text.code, completed(text), text.weight, **text.fields))
+        shown = Finding(text.code, completed(text), text.weight, **text.fields)
+        self.waiting.append(shown)
         if _JSON not in self._meta or len(self.waiting) >= _WARNINGS_MAX:
             self.print()
         elif text.code == "PRIVACY_UNCONFIRMED":  # the samples leave before the command ends
-            self._until_the_end.enter_context(before_termination(self.print))
+            printing = partial(self._print_unless_blocked, shown)
+            self._until_the_end.enter_context(before_termination(printing))
 
     def take(self) -> list[str]:
         taken, self.waiting = self.waiting, []
-        self.last_taken = taken or self.last_taken
+        self.unprinted = taken[:] or self.unprinted
         return taken
 
     def print(self) -> None:
         waiting, self.waiting = self.waiting, []
         print_warnings(waiting)
+
+    def _print_unless_blocked(self, text: Finding) -> None:
+        """A pipe that nobody reads must not keep the process alive. One line fits a ready one."""
+        if text in self.waiting and select.select([], [sys.stderr], [], _BLOCKED_SECONDS)[1]:
+            print_warnings([text])
 
 
 @contextmanager
@@ -182,9 +198,9 @@ def sdk_warnings_printed() -> Iterator[None]:
 
 
 def repeat_warnings() -> None:
-    """Has the warnings of the last JSON object wait again, since it may not have been printed."""
+    """Has the warnings of a JSON object that could not be printed wait again."""
     warnings = click.get_current_context().meta[_WARNINGS]
-    warnings.waiting[:0] = warnings.last_taken
+    warnings.waiting[:0] = warnings.unprinted
 
 
 def leave_to_explain(is_secondary: Callable[[Finding], bool]) -> None:
