@@ -68,10 +68,11 @@ def test_the_role_for_dashboards_reads_grafanas_query_and_cannot_write(postgres)
     for macro, seconds in (("From", START_US // 10**6 - 1), ("To", START_US // 10**6)):
         series = series.replace(f"$__unixEpoch{macro}()", str(seconds))
     with psycopg.connect(url) as administrator:
-        administrator.execute(role.replace("choose one", PASSWORD))
+        # Roles belong to the whole server, where another test creates that of the page.
+        administrator.execute(role.replace("choose one", PASSWORD).replace("dashboard", "grafana"))
     with opened(url) as (_, writer):
         writer.append(story().blocks[:3])
-    with psycopg.connect(url.replace("//mirror:", "//dashboard:")) as dashboard:
+    with psycopg.connect(url.replace("//mirror:", "//grafana:")) as dashboard:
         assert sorted(row[1] for row in dashboard.execute(series)) == [1.5, 2.5]
         with pytest.raises(psycopg.errors.InsufficientPrivilege):
             dashboard.execute("DELETE FROM sample_rows")
