@@ -30,9 +30,9 @@ def test_a_warning_from_the_blocking_client_points_at_the_line_that_waits() -> N
 def test_endless_different_warnings_take_bounded_memory() -> None:
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("default")
-        warn(f"twin {number // 2}" for number in range(2000))
+        warn(Finding("GAP", f"twin {number // 2}") for number in range(2000))
         assert len(caught) == 1000
-        warn(f"series {number}" for number in range(5000))
+        warn(Finding("GAP", f"series {number}") for number in range(5000))
     assert len(warning._registry) < 1100
     assert len(globals().get("__warningregistry__", ())) < 10
 

@@ -51,5 +51,5 @@ class RecordingLedger(FakeLedger):
 
 
 def connected(*nodes: FakeNode) -> Any:
-    identity = Identity.generate("utility/gateway")
+    identity = Identity.generate(f"member-{nodes[0].name}/gateway")
     return connect([n.address for n in nodes], insecure=True, verify=False, identity=identity)

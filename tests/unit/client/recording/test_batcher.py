@@ -214,13 +214,14 @@ async def test_samples_can_be_had_back_after_a_cancelled_exit(node: FakeNode) ->
 
 
 def test_the_blocking_batcher_flushes_when_an_exception_ends_its_block(
-    node: FakeNode, chain: RecordingLedger, identity: Identity
+    node: FakeNode, chain: RecordingLedger
 ) -> None:
     def use() -> None:
         with ledger.twins.batcher() as batcher:
             batcher.add("pump-7", "flow", 0.0, EIGHT_US)
             raise KeyboardInterrupt
 
+    identity = Identity.generate(f"member-{node.name}/gateway")
     with (
         connect_sync([node.address], insecure=True, verify=False, identity=identity) as ledger,
         pytest.raises(KeyboardInterrupt),
