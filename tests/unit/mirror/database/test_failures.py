@@ -7,7 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from sqlalchemy import select
+from sqlalchemy import event, select
 
 from tests.support.mirror.story import (
     content,
@@ -59,6 +59,15 @@ def test_a_reader_keeps_its_snapshot_and_leaves_no_connection_open(file: Path, m
         assert connection.exec_driver_sql("SELECT count(*) FROM blocks").scalar() == 2
     with pytest.raises(sqlite3.ProgrammingError, match="closed database"):
         driver.cursor()
+
+
+def test_a_connection_that_is_just_returning_when_the_database_is_closed_is_closed_too(file: Path):
+    with closing(Database.open(file)) as database:
+        with database.reading() as connection:
+            driver = driver_of(connection)
+            event.listen(connection, "rollback", lambda _: database.close())
+        with pytest.raises(sqlite3.ProgrammingError, match="closed database"):
+            driver.cursor()
 
 
 @pytest.mark.slow
