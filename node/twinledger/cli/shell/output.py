@@ -182,7 +182,8 @@ class _SdkWarnings:
 
     def _print_unless_blocked(self, text: Finding) -> None:
         """A pipe that nobody reads must not keep the process alive. One line fits a ready one."""
-        if text in self.waiting and select.select([], [sys.stderr], [], _BLOCKED_SECONDS)[1]:
+        is_due = text in self.waiting or text in self.unprinted
+        if is_due and select.select([], [sys.stderr], [], _BLOCKED_SECONDS)[1]:
             print_warnings([text])
 
 

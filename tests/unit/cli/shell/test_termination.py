@@ -48,6 +48,11 @@ def test_sigterm_ends_a_command_whose_standard_error_nobody_reads():
         assert run("signal.raise_signal(signal.SIGTERM)", full).returncode == -signal.SIGTERM
 
 
+def test_sigterm_shows_a_warning_whose_json_is_not_printed_yet():
+    done = run("output.warnings_json([]); signal.raise_signal(signal.SIGTERM)")
+    assert (done.returncode, done.stderr) == (-signal.SIGTERM, "Warning: a lone word\n")
+
+
 def test_a_warning_that_was_printed_is_not_repeated_when_later_output_fails():
     done = run("output.print_json_line(output.warnings_json([])); raise OSError(errno.ENOSPC, '')")
     assert "a lone word" in done.stdout
