@@ -26,6 +26,14 @@ def layout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Layout]:
     Devnet(Layout.load(folder)).down()
 
 
+@pytest.mark.parametrize("command", ["up --detach", "status", "status --json"])
+def test_its_commands_warn_that_it_keeps_nothing_private(layout, command):
+    done = CliRunner().invoke(root, ["devnet", *command.split(), "--dir", str(layout.path)])
+    assert done.exit_code == 0, done.output
+    told = json.loads(done.stdout)["warnings"][0] if "--json" in command else done.stderr
+    assert "This devnet keeps nothing private" in told
+
+
 def test_it_works_and_says_that_it_is_insecure(layout):
     with connect_sync(profile=layout.profile, identity=layout.identity()) as ledger:
         assert ledger.submit(operations.create_twin("in-the-open")).height > 0

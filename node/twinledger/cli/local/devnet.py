@@ -42,6 +42,10 @@ from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
 _SIGNING_NOTE = "Every user of this machine can read there, and write as any member."
+_INSECURE: Final = (
+    "This devnet keeps nothing private: any program on this machine can pose as a node."
+    " For private data, start one without --insecure."
+)
 
 _DEFAULT_NODES = 4
 _DIR = click.option(
@@ -115,7 +119,11 @@ twinledger devnet up --members maker,operator,insurer --dir D --detach
 )
 @_DIR
 @click.option("--detach", is_flag=True, help="Return once it runs; else show it until Ctrl-C.")
-@rare_option("--insecure", is_flag=True, help="For a new devnet: encrypt nothing.")
+@rare_option(
+    "--insecure",
+    is_flag=True,
+    help="For a new devnet: encrypt nothing, and so keep nothing private.",
+)
 @click.option(
     "--mirror/--no-mirror",
     default=True,
@@ -179,7 +187,7 @@ def up(
     if not live:
         _print(net, views, warnings)
     else:
-        print_warnings(warnings)
+        print_warnings(_with_own(net, warnings))
     if not detach:
         _show_until_interrupted(net.layout.path, live=live)
 
@@ -367,7 +375,13 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
         click.echo(f"profile.toml stays as it was: {error.message}", err=True)
 
 
+def _with_own(net: Devnet, warnings: Sequence[str]) -> list[str]:
+    """Adds the warning that holds for as long as the devnet exists."""
+    return [*warnings, _INSECURE] if net.layout.profile.insecure else [*warnings]
+
+
 def _print(net: Devnet, views: list[NodeView], warnings: Sequence[str] = ()) -> None:
+    warnings = _with_own(net, warnings)
     if wants_json():
         more = {"mirror": net.mirror.url()}
         print_json(to_json(net.layout, views) | more | warnings_json(warnings))
