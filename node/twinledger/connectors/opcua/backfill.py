@@ -144,8 +144,11 @@ class _Stretch:
         if time_us <= self.reached_us:
             return
         previous_us, cause = self.reached_us, self._doubt
-        if previous_us < self._started_us <= time_us and cause is not Cause.HISTORY_FAILED:
-            cause = Cause.SERVER_DOWN
+        if cause is not Cause.HISTORY_FAILED:
+            if self.variable.was_deleted_after(previous_us):
+                cause = Cause.DELETED
+            elif previous_us < self._started_us <= time_us:
+                cause = Cause.SERVER_DOWN
         self._intake.note_read(self.variable, previous_us, time_us)
         if cause:
             self._intake.note_gap(self.variable, range(previous_us, time_us), cause)

@@ -107,7 +107,7 @@ class Intake:
             variable.phase = Phase.BEHIND
         is_waiting = variable.phase is not Phase.LIVE and not _is_good(changes[0])
         for count in range(1, len(changes)):
-            if is_waiting or changes[count].follows_overflow:
+            if is_waiting or changes[count].follows_overflow or changes[count - 1].is_deletion:
                 return count
         return len(changes)
 
@@ -136,6 +136,8 @@ class Intake:
     def _take(self, variable: Variable, change: Change) -> None:
         if not isinstance(reading := change.outcome, Reading):
             self._take_bad(variable, change)
+            if change.is_deletion:
+                self._note_deletion(variable, change.time_us)
             return
         time_us, is_timed = change.time_us, change.has_source_time
         if variable.is_repeat(time_us, reading.value, has_source_time=is_timed):
@@ -169,6 +171,19 @@ class Intake:
         if variable.phase is Phase.BEHIND:
             variable.phase = Phase.WAITING
         self._changed.add(variable)
+
+    def _note_deletion(self, variable: Variable, time_us: int) -> None:
+        """Begins a gap, which grows until the variable has a value again."""
+        variable.phase, after_us = Phase.BEHIND, variable.known_us
+        self.note_gap(variable, range(after_us, max(time_us, after_us + 1)), Cause.DELETED)
+
+    async def note_absent(self, variables: Iterable[Variable], until_us: int) -> None:
+        """Lengthens the gaps of those that were deleted, and were still missing at a time."""
+        for variable in variables:
+            if variable.was_deleted_after(variable.known_us):
+                variable.add_gap(range(variable.known_us, until_us), Cause.DELETED, self.now_us)
+                self._changed.add(variable)
+        await self.commit()
 
     def add(self, variable: Variable, change: Change, outcome: str) -> None:
         """Adds a value that is not stored yet, or counts it if it is no reading."""

@@ -27,6 +27,7 @@ from twinledger.connectors.opcua.subscription import Subscription
 from twinledger.connectors.opcua.variables import Variable, erased_digests
 from twinledger.connectors.private_table import Series
 from twinledger.connectors.problems import OTHERS
+from twinledger.files import platform
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
@@ -143,7 +144,12 @@ class _Connector:
         self._on_subscribed(len(self._variables) - len(self._absent))
         begun_at = tried_at = review_at = time.monotonic()
         while True:
-            await self._intake.store(await subscription.receive(), history.backfill)
+            changes = await subscription.receive()
+            await self._intake.store(changes, history.backfill)
+            # Most servers report nothing more of a deleted variable, even if it is made again.
+            if deleted := [each for each, own in changes.items() if own[-1].is_deletion]:
+                await subscription.remove(deleted)
+                self._absent = [*self._absent, *deleted]
             if time.monotonic() - begun_at >= _STEADY_SECONDS:
                 self._pause_seconds = _PAUSE_SECONDS_MIN
                 self._problems.resolve(_SERVER)
@@ -169,6 +175,7 @@ class _Connector:
         self, subscription: Subscription, variables: Sequence[Variable], wait_seconds: float
     ) -> None:
         """Adds the variables that are ready. For the others it asks the ledger, for a while."""
+        asked_us = platform.now_us() + subscription.lead_us
         refused = await subscription.give_units(variables)
         if unready := [it for it in variables if it not in refused and not self._is_ready(it)]:
             if self._asking is None or self._asking.done():
@@ -183,6 +190,7 @@ class _Connector:
             variable.count_wait(subscription.lead_us)
         self._fresh.clear()
         refused |= await subscription.add(ready)
+        await self._intake.note_absent(refused, asked_us)
         for variable in self._absent:
             if variable not in refused:
                 self._problems.resolve(variable.label, Code.VARIABLE_UNUSABLE)

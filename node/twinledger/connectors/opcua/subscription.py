@@ -15,7 +15,14 @@ from asyncua.ua.attribute_ids import AttributeIds
 from twinledger.connectors.opcua.session import Session, batches, unavailable
 from twinledger.connectors.opcua.settings import ServerSection
 from twinledger.connectors.opcua.units import read_units
-from twinledger.connectors.opcua.values import Change, change_of, microseconds_of, status_name
+from twinledger.connectors.opcua.values import (
+    NO_SUCH_NODE,
+    Change,
+    change_of,
+    microseconds_of,
+    refusal_of,
+    status_name,
+)
 from twinledger.connectors.opcua.variables import Phase, Variable, is_same_unit
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
@@ -50,6 +57,8 @@ class Subscription:
         self._late_seconds = 2 * created.RevisedPublishingInterval / 1000
         self._handles: list[Variable] = []
         self._handle_of: dict[Variable, int] = {}
+        self._item_ids: dict[Variable, int] = {}
+        """The server's id for each variable that is subscribed to."""
         self._sequence = 0
         """The number of the last message that had changes."""
         self._is_acknowledged = True
@@ -80,13 +89,24 @@ class Subscription:
                     Code.VARIABLE_UNUSABLE, "the server lacks its namespace"
                 )
         asked = [each for each in variables if each not in refused and not each.unit]
-        units = await read_units(session, [session.node_id(each.mapping.node) for each in asked])
-        for each, unit in zip(asked, units, strict=True):
+        for each, unit in (await self._read_units(asked)).items():
             if isinstance(unit, LedgerError):
                 refused[each] = unit
             else:
                 each.unit = unit
         return refused
+
+    async def _read_units(self, variables: Sequence[Variable]) -> dict[Variable, str | LedgerError]:
+        """A variable that is missing has no unit either, which must not pass for a change of it."""
+        session = self._session
+        nodes = {each: session.node_id(each.mapping.node) for each in variables}
+        units = dict(zip(variables, await read_units(session, [*nodes.values()]), strict=True))
+        bare = [each for each in variables if each.stored_unit and units[each] == ""]
+        classes = await session.read([nodes[each] for each in bare], AttributeIds.NodeClass)
+        for each, data in zip(bare, classes, strict=True):
+            if data.StatusCode is not None and data.StatusCode.value in NO_SUCH_NODE:
+                units[each] = refusal_of(data.StatusCode.value)
+        return units
 
     async def add(self, variables: Sequence[Variable]) -> dict[Variable, LedgerError]:
         """Subscribes to variables, and returns those that the server refuses."""
@@ -95,11 +115,19 @@ class Subscription:
             refused |= await self._monitor(batch)
         return refused
 
+    async def remove(self, variables: Sequence[Variable]) -> None:
+        """Unsubscribes from variables, so that they can be added again."""
+        for batch in batches(variables, self._session.limits.monitored_items):
+            request = ua.DeleteMonitoredItemsRequest()
+            request.Parameters.SubscriptionId = self._id
+            request.Parameters.MonitoredItemIds = [self._item_ids.pop(each) for each in batch]
+            # A result is bad only if the server has dropped that item by itself.
+            await self._session.call(request, ua.DeleteMonitoredItemsResponse)
+
     async def check_units(self, variables: Collection[Variable]) -> None:
         """Ends the subscription if the server has changed the unit of one of its variables."""
         asked = [each for each in variables if not each.mapping.unit]
-        nodes = [self._session.node_id(each.mapping.node) for each in asked]
-        for each, unit in zip(asked, await read_units(self._session, nodes), strict=True):
+        for each, unit in (await self._read_units(asked)).items():
             if isinstance(unit, str) and not is_same_unit(unit, each.unit):
                 raise unavailable(f"it has changed the unit of {each.label}")
 
@@ -117,9 +145,10 @@ class Subscription:
             variable.queue_size = result.RevisedQueueSize or self._server.queue_size
             if 0 < (interval_ms := result.RevisedSamplingInterval) < math.inf:
                 self._sampling_us = max(self._sampling_us, int(1000 * interval_ms))
-            if not result.StatusCode.is_good():
-                detail = f"the server answers {status_name(result.StatusCode.value)}"
-                refused[variable] = LedgerError(Code.VARIABLE_UNUSABLE, detail)
+            if result.StatusCode.is_good():
+                self._item_ids[variable] = result.MonitoredItemId
+            else:
+                refused[variable] = refusal_of(result.StatusCode.value)
         return refused
 
     def _item(self, variable: Variable) -> ua.MonitoredItemCreateRequest:
@@ -176,6 +205,8 @@ class Subscription:
                 if item.ClientHandle >= len(self._handles):
                     raise unavailable("it reports a variable that was not asked for")
                 variable = self._handles[item.ClientHandle]
+                if variable not in self._item_ids:
+                    continue  # it was under way at the removal, and lies in that gap
                 if getattr(item.Value.StatusCode, "value", 0) & _SEMANTICS_CHANGED:
                     self._redefined.add(variable)
                 changes.setdefault(variable, []).append(change_of(variable, item.Value, now_us))

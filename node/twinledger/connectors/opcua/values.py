@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from asyncua import ua
+from asyncua.ua.status_codes import StatusCodes
 
 from twinledger.client import Value
 from twinledger.connectors.opcua.variables import Variable
@@ -20,6 +21,8 @@ _YEARS: Final = range(1602, 9999)
 _NOT_GOOD: Final = 0xC000_0000
 _MEANING: Final = 0xFFFF_0000
 _OVERFLOW: Final = 0x0480
+NO_SUCH_NODE: Final = (StatusCodes.BadNodeIdUnknown, StatusCodes.BadNodeIdInvalid)
+"""The standard gives the first for a variable that was deleted, and node-opcua the second."""
 _FLOAT: Final = struct.Struct("<f")
 _TYPE: Final = ua.VariantType
 _PLAIN: Final = frozenset(
@@ -65,6 +68,11 @@ class Change(NamedTuple):
     follows_overflow: bool
     outcome: Reading | LedgerError
 
+    @property
+    def is_deletion(self) -> bool:
+        """Whether it says that the server has no such variable."""
+        return self.status in NO_SUCH_NODE
+
 
 def microseconds_of(time: datetime | None) -> int | None:
     """Returns None for the first and the last year, by which OPC UA says that there is none."""
@@ -83,7 +91,9 @@ def change_of(variable: Variable, data: ua.DataValue, arrival_us: int) -> Change
     time_us = source_us or server_us or arrival_us
     status = data.StatusCode.value if data.StatusCode is not None else 0
     outcome: Reading | LedgerError
-    if status & _NOT_GOOD:
+    if status & _MEANING in NO_SUCH_NODE:
+        outcome = refusal_of(status)
+    elif status & _NOT_GOOD:
         outcome = LedgerError(Code.VALUE_NOT_GOOD, status_name(status))
     else:
         outcome = _reading(variable, time_us, data.Value or ua.Variant())
@@ -95,6 +105,11 @@ def status_name(status: int) -> str:
     """Returns a status code's name, such as BadSensorFailure, or its number if it has none."""
     name, _ = ua.status_codes.code_to_name_doc.get(status & _MEANING, (f"{status:#010x}", ""))
     return str(name)
+
+
+def refusal_of(status: int) -> LedgerError:
+    """Returns the error for a variable that the server does not serve."""
+    return LedgerError(Code.VARIABLE_UNUSABLE, f"the server answers {status_name(status)}")
 
 
 def lasting_error(variable: Variable, data: ua.DataValue) -> LedgerError | None:

@@ -43,6 +43,7 @@ class Cause(StrEnum):
     HISTORY_FAILED = "the history could not be read yet"
     HISTORY_SHORT = "the server's history does not cover it"
     SERVER_DOWN = "the server was down"
+    DELETED = "the server lacked the variable"
     CLOCK = "a clock went back or stood still"
     UNIT = "its unit changed"
     SEVERAL = "several gaps, and the values between them"
@@ -52,7 +53,7 @@ class Phase(Enum):
     """Says whether a variable's next value follows on from its last stored one."""
 
     BEHIND = auto()
-    """It does not: there is a new subscription, or the server's queue has overflowed."""
+    """It does not: it was deleted or newly subscribed to, or the server's queue has overflowed."""
     WAITING = auto()
     """It has caught up as far as a value that is not good. The next good one may be a repeat."""
     LIVE = auto()
@@ -186,6 +187,10 @@ class Variable:
                 cause=Cause.SEVERAL.name,
             )
             gaps[:2] = [merged]
+
+    def was_deleted_after(self, time_us: int) -> bool:
+        """Returns whether the server has deleted it just after the value of a time."""
+        return any((gap.after_us, gap.cause) == (time_us, Cause.DELETED.name) for gap in self.gaps)
 
     def open_gaps(self) -> list[Gap]:
         """Returns the gaps for which the history is to be read again."""

@@ -141,3 +141,43 @@ def test_a_new_outbox_notes_a_gap_if_the_server_got_a_value_long_after_its_time(
     with stuck.run():
         stuck.require(0, 1)
     assert gaps(tmp_path) == STUCK
+
+
+@pytest.mark.parametrize("has_unit", [False, True])
+def test_a_variable_that_is_deleted_and_made_again_is_recorded_again_after_a_gap(
+    site, plc, tmp_path, monkeypatch, has_unit
+):
+    monkeypatch.setattr(running, "_RETRY_SECONDS", 0)
+    machine, name = plc.machine()
+    site.client().twins.create(name)
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "valve")
+    unit = ua.EUInformation(DisplayName=ua.LocalizedText("bar")) if has_unit else None
+    node = plc.variable(machine, "valve", 1.0, unit=unit)
+    with connector(config, site) as problems:
+        until_settled(config, 1)
+        plc.run(plc.server.delete_nodes([node]))
+        until(lambda: gaps(tmp_path))
+        (first,) = gaps(tmp_path)
+        until(lambda: gaps(tmp_path) != [first])  # it grows while the variable is missing
+        node = plc.run(make_valve(plc, machine, unit))
+        until_settled(config, 2)
+        set_now(plc, node, 3.0)
+        until_settled(config, 3)
+    assert values(site, name, "valve") == [1, 2, 3]
+    ((after_us, before_us, cause),) = gaps(tmp_path)
+    assert (after_us, cause) == (START_US, "DELETED")
+    assert before_us > first[1]
+    refusals = [each for each in problems if each.code is Code.VARIABLE_UNUSABLE]
+    assert [each.ended for each in refusals] == [False, True]
+    assert "BadNodeIdUnknown" in refusals[-1].message
+
+
+async def make_valve(plc, machine, unit):
+    """Makes a variable with its unit in one go, so that the connector never sees it without."""
+    node_id = ua.NodeId(f"{machine.nodeid.Identifier}.valve", plc.index)
+    names = node_id, ua.QualifiedName("valve", plc.index)
+    node = await machine.add_variable_with_id(*names, ua.Variant.from_python(2.0))
+    if unit:
+        names = ua.NodeId(0, plc.index), ua.QualifiedName("EngineeringUnits", 0)
+        await node.add_property_with_id(*names, ua.Variant.from_python(unit))
+    return node

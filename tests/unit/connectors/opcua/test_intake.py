@@ -65,6 +65,20 @@ def test_the_time_in_which_the_server_was_down_is_a_gap_even_with_a_history(reco
     assert (recorder.values(), recorder.gaps()) == ([1, 2, 8, 9], [(2, 8, "SERVER_DOWN")])
 
 
+@pytest.mark.parametrize("status", ["BadNodeIdUnknown", "BadNodeIdInvalid"])
+def test_the_time_without_a_variable_is_a_gap_even_with_a_history_and_a_restart(recorder, status):
+    recorder.receive(1, 2, value(3, status))
+    assert recorder.gaps() == [(2, 3, "DELETED")]
+    recorder.restart()
+    recorder.receive(9, server=Server(1, 2, 8, 9))
+    assert (recorder.values(), recorder.gaps()) == ([1, 2, 8, 9], [(2, 8, "DELETED")])
+
+
+def test_a_server_that_goes_on_with_a_variable_that_it_made_again_leaves_a_gap_too(recorder):
+    recorder.receive(1, value(3, "BadNodeIdUnknown"), 8, 9)
+    assert (recorder.values(), recorder.gaps()) == ([1, 8, 9], [(1, 8, "DELETED")])
+
+
 def test_an_overflow_within_a_message_is_filled_in_its_order(recorder):
     recorder.receive(1, 2, value(6, flags=OVERFLOW), 7, server=Server(*range(8)))
     assert (recorder.values(), recorder.gaps()) == ([*range(1, 8)], [])
