@@ -69,6 +69,7 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
     for name in ("SSH_AUTH_SOCK", "TWINLEDGER_PKCS11_MODULE", "TWINLEDGER_DEVNET"):
         os.environ.pop(name, None)  # the developer's own keys and ledger
+    os.environ.pop("TWINLEDGER_DEVNET_OPEN", None)
     # Other tests would starve a mirror's children, so the `nice` that starts them does nothing.
     os.environ["PATH"] = os.pathsep.join(
         [str(ROOT / "tests/support/mirror/programs"), *os.get_exec_path()]

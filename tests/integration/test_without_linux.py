@@ -47,7 +47,8 @@ def run(line):
     return answer(*line.split())
 
 def mirror_has(text):
-    mirror.request("GET", "/api/v1/twins/pump-7")
+    token = Path("D/mirror/token").read_text().strip()
+    mirror.request("GET", "/api/v1/twins/pump-7", headers={"Authorization": f"Bearer {token}"})
     return text in mirror.getresponse().read().decode()
 
 run("devnet up --nodes 3 --dir D --detach")

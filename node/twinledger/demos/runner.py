@@ -39,6 +39,7 @@ def played(
     finally:
         # Opened again, because members may have joined.
         (Devnet.open(folder) if folder.exists() else devnet).down()
+        devnet.mirror.forget_token()  # other users can see it in the command line of a browser
 
 
 async def _play(
@@ -51,7 +52,8 @@ async def _play(
             await devnet.up(PATIENCE_SECONDS)
             if explore:
                 devnet.mirror.start(devnet.layout)
-                stage.say(f"Watch it in a browser: {devnet.mirror.url()}")
+                invitation = Text(f"  Watch it in a browser: {devnet.mirror.link()}")
+                console.print(invitation, soft_wrap=True)  # a broken line is no link
         ending = await story.play(stage)
         if explore:
             await stage.mirror()

@@ -24,6 +24,7 @@ from twinledger.client.internal.connection import bearer_token
 from twinledger.client.operations import admit_identity
 from twinledger.devnet.control import STOP_SECONDS, Devnet
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
+from twinledger.devnet.mirror import MirrorProcess
 from twinledger.devnet.process import Process, child_environment, start_detached
 from twinledger.ledger.catalogue.steps import PROGRAM
 from twinledger.ledger.errors import Code, LedgerError
@@ -122,7 +123,7 @@ class MirrorClient:
         Raises:
             LedgerError: The mirror's own refusal.
         """
-        headers = {}
+        headers = MirrorProcess(self.layout.path).headers()
         if identity is not None:
             layout, now_us = self.layout, time.time_ns() // 1000
             key, node = layout.identity(identity), layout.node_of(layout.default_member).name

@@ -22,7 +22,7 @@ from twinledger.devnet.following import (
 )
 from twinledger.devnet.layout import DEFAULT_IDENTITY, FILE_NAME, Layout, NodeEntry, profile_path
 from twinledger.devnet.mirror import NAME as MIRROR
-from twinledger.devnet.mirror import MirrorProcess
+from twinledger.devnet.mirror import MirrorProcess, is_wanted_open
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.devnet.updating import update_folder
@@ -255,8 +255,8 @@ class Devnet:
             for view in _on_ledger(views)
             if view.status and version not in view.status.protocol_versions
         ]
-        if outdated and (mirror := self.mirror.find()):
-            _stop({mirror: MIRROR}, STOP_SECONDS)
+        if outdated:
+            self._stop_mirror()
         for node in outdated:
             with suppress_codes(Code.NOT_DRAINED):  # a small devnet cannot spare any node
                 await self.drain(node, _DRAIN_SECONDS)
@@ -264,6 +264,23 @@ class Devnet:
         if outdated:
             await self.up()
         return await put_in_force(self.layout, version)
+
+    def mirror_up(self) -> None:
+        """Starts the mirror and waits until it serves, open only if the user has asked for that.
+
+        Raises:
+            LedgerError: as `MirrorProcess.wait` does.
+        """
+        if self.mirror.find():
+            self.mirror.wait(READY_SECONDS)
+            if self.mirror.is_open() != is_wanted_open():
+                self._stop_mirror()
+        self.mirror.start(self.layout)
+        self.mirror.wait(READY_SECONDS)
+
+    def _stop_mirror(self) -> None:
+        if process := self.mirror.find():
+            _stop({process: MIRROR}, STOP_SECONDS)
 
     def stop_retired(self) -> DownReport:
         """Stops the retired nodes that still run."""

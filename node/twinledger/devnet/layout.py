@@ -9,7 +9,7 @@ nodes/NODE/keys/       its private keys
 nodes/NODE/data/       its data folder
 nodes/NODE/node.log    its log
 nodes/NODE/node.pid    its process id, while it runs
-mirror/                the mirror's database, log and address
+mirror/                the mirror's database, log, address and token
 """
 
 import json

@@ -4,6 +4,7 @@ It has no file of its process id: it works in its folder, which psutil reports e
 """
 
 import http.client
+import os
 import time
 from contextlib import closing
 from dataclasses import dataclass
@@ -15,13 +16,21 @@ from twinledger.devnet.layout import Layout
 from twinledger.devnet.process import Process, log_tail, running_commands, start_detached
 from twinledger.files.user_files import errors_naming, read_file, replace_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.portal.web import owner
 
 NAME: Final = "mirror"
 VARIABLE: Final = "TWINLEDGER_DEVNET_MIRROR"
 """The variable that, set to 0, makes `devnet up` start no mirror."""
+OPEN_VARIABLE: Final = "TWINLEDGER_DEVNET_OPEN"
+"""The variable that, set to 1, makes a devnet's mirror demand no login."""
 
 _PROGRAM: Final = ("-m", "twinledger.cli", "mirror", "run")
 _POLL_SECONDS: Final = 0.1
+
+
+def is_wanted_open() -> bool:
+    """Returns whether the user has asked for a mirror that demands no login."""
+    return os.environ.get(OPEN_VARIABLE) == "1"
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +60,26 @@ class MirrorProcess:
         """Returns the address of its explorer; None when it is not running."""
         return f"http://{self._address()}" if self.find() else None
 
+    def is_open(self) -> bool:
+        """Returns whether it runs, and is seen to serve without a login."""
+        return self.find() is not None and self._status_of("/login") == http.HTTPStatus.SEE_OTHER
+
+    def token(self) -> str:
+        """Returns the token of the devnet's owner, or raises CONFIG_INVALID."""
+        return owner.token_in(self.folder)
+
+    def forget_token(self) -> None:
+        """Makes the mirror take a new token at its next start."""
+        (self.folder / owner.TOKEN_FILE).unlink(missing_ok=True)
+
+    def headers(self) -> dict[str, str]:
+        """Returns the headers with which a program asks it as the devnet's owner."""
+        return {"Authorization": f"Bearer {self.token()}"}
+
+    def link(self, page: str = "/") -> str:
+        """Returns the address that logs a browser in and shows a page, once it was started."""
+        return owner.link(f"http://{self._address()}", self.token(), page)
+
     def start(self, layout: Layout) -> None:
         """Starts it, unless it runs, and returns at once."""
         if self.find():
@@ -62,6 +91,8 @@ class MirrorProcess:
         arguments += ["--dir", str(self.folder), "--listen", self._address(), "--sign"]
         if self.member:
             arguments += ["--as", f"{self.member}/admin"]
+        if is_wanted_open():
+            arguments.append("--open")
         start_detached(arguments, self.log, cwd=self.folder)
 
     def wait(self, seconds: float, *, caught_up: bool = False) -> str:
@@ -73,7 +104,7 @@ class MirrorProcess:
         deadline = time.monotonic() + seconds
         # Python on macOS executes itself again as it starts, and one search can miss it then.
         while (url := self.url() or self.url()) and time.monotonic() < deadline:
-            if self._answers("/readyz" if caught_up else "/healthz"):
+            if self._status_of("/readyz" if caught_up else "/healthz") == http.HTTPStatus.OK:
                 return url
             time.sleep(_POLL_SECONDS)
         problem = f"was not ready within {seconds:g} s" if url else "stopped"
@@ -87,10 +118,11 @@ class MirrorProcess:
             replace_file(file, f"{HOST}:{free_ports(1)[0]}\n".encode())
         return read_file(file, Code.CONFIG_INVALID).decode(errors="replace").strip()
 
-    def _answers(self, path: str) -> bool:
+    def _status_of(self, path: str) -> int | None:
+        """Returns the status that a stranger gets; None without an answer."""
         try:
             with closing(http.client.HTTPConnection(self._address(), timeout=5)) as connection:
                 connection.request("GET", path)
-                return connection.getresponse().status == http.HTTPStatus.OK
+                return connection.getresponse().status
         except OSError, http.client.HTTPException:
-            return False
+            return None

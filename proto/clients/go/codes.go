@@ -616,7 +616,7 @@ const (
 	ErrCursorCutOff Code = "CURSOR_CUT_OFF"
 	// ErrCrossSite: The request comes from another site.
 	ErrCrossSite Code = "CROSS_SITE"
-	// ErrNotLocal: Without logins the mirror answers only its own machine.
+	// ErrNotLocal: An open mirror answers only its own machine.
 	ErrNotLocal Code = "NOT_LOCAL"
 	// ErrMirrorExposed: A mirror that others can reach needs TLS and logins.
 	ErrMirrorExposed Code = "MIRROR_EXPOSED"
@@ -626,6 +626,8 @@ const (
 	ErrLoginRequired Code = "LOGIN_REQUIRED"
 	// ErrLoginRefused: The name or the password is wrong.
 	ErrLoginRefused Code = "LOGIN_REFUSED"
+	// ErrLinkRefused: This link does not log you in.
+	ErrLinkRefused Code = "LINK_REFUSED"
 	// ErrLoginThrottled: There were too many attempts to log in.
 	ErrLoginThrottled Code = "LOGIN_THROTTLED"
 	// ErrLoginOverLimit: This login asks more of the mirror than one login may.
@@ -1114,11 +1116,12 @@ var catalogue = []catalogueEntry{
 	{ErrNoOpenAlarm, "The twin has no such open alarm", "Nothing was written. It may be closed already; `twinledger alarm list --profile PROFILE` shows the open ones.", false},
 	{ErrCursorCutOff, "The cursor's block was cut off by a recovery, or belongs to another ledger", "Updates that you received may be void. Read the twins again, and stream from that height.", false},
 	{ErrCrossSite, "The request comes from another site", "Open the mirror at its own address. For your own page, start it with --allow-origin.", false},
-	{ErrNotLocal, "Without logins the mirror answers only its own machine", "Open it as localhost or 127.0.0.1. Behind a proxy, start it with --public-url.", false},
+	{ErrNotLocal, "An open mirror answers only its own machine", "Open it as localhost or 127.0.0.1. Behind a proxy, replace --open by --public-url.", false},
 	{ErrMirrorExposed, "A mirror that others can reach needs TLS and logins", "Give it a certificate and add a login (docs/operations/mirror.md), or let it listen on 127.0.0.1 without --require-login.", false},
 	{ErrTLSUnusable, "The mirror cannot use its TLS certificate", "Give it a valid certificate and the key that belongs to it, both in PEM and without a passphrase.", false},
 	{ErrLoginRequired, "This mirror answers only after a login", "Log in at /login. A program sends its token, or a name and password by HTTP Basic.", false},
 	{ErrLoginRefused, "The name or the password is wrong", "Try again, or ask the mirror's operator for a new password.", false},
+	{ErrLinkRefused, "This link does not log you in", "It is incomplete, out of date, or for another mirror. Copy the whole of a current link.", false},
 	{ErrLoginThrottled, "There were too many attempts to log in", "Wait a minute, and try again.", true},
 	{ErrLoginOverLimit, "This login asks more of the mirror than one login may", "Ask less often, close some pages, or give each program a login of its own.", true},
 	{ErrLoginExists, "The mirror has a login of this name already", "Choose another name, or add --replace to give it a new password and identity.", false},

@@ -135,7 +135,9 @@ async def _start(stack: AsyncExitStack, devnet: Devnet, url: str) -> tuple[Load,
         while "Subscribed" not in (folder / "connector.log").read_text():  # noqa: ASYNC110
             await asyncio.sleep(0.2)
     mirror = await asyncio.to_thread(devnet.mirror.wait, PATIENCE_S, caught_up=True)
-    rest = httpx2.AsyncClient(base_url=f"{mirror}/api/v1/", timeout=60, trust_env=False)
+    rest = httpx2.AsyncClient(
+        base_url=f"{mirror}/api/v1/", headers=devnet.mirror.headers(), timeout=60, trust_env=False
+    )
     mqtt = paho.Client(CallbackAPIVersion.VERSION2)
     mqtt.connect(HOST, port)
     mqtt.loop_start()

@@ -34,6 +34,7 @@ from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import PRIVATE_SAMPLES, read_state
 from twinledger.mirror.lake.manifest import FOLDER_NAME, Manifest
+from twinledger.portal.web import owner
 
 _AT_ONCE: Final = 500
 _BLOCKS_OF_SEND: Final = 4
@@ -51,10 +52,13 @@ class _Mirror(ExitStack):
         address = f"{HOST}:{free_ports(1)[0]}"
         command = [sys.executable, "-m", "twinledger.cli", "mirror", "run", f"--listen={address}"]
         command += [f"--devnet={folder / 'ledger'}", f"--dir={self.folder}", *options]
+        headers = {"Authorization": f"Bearer {owner.token_in(self.folder)}"}
         log = self.enter_context(self._log.open("a"))
         self._process = self.enter_context(subprocess.Popen(command, stdout=log, stderr=log))  # noqa: S603
         self.callback(self._process.terminate)
-        client = httpx2.Client(base_url=f"http://{address}", timeout=120, trust_env=False)
+        client = httpx2.Client(
+            base_url=f"http://{address}", headers=headers, timeout=120, trust_env=False
+        )
         self.client = self.enter_context(client)
 
     def wait(self, condition: Callable[[], bool]) -> None:

@@ -37,7 +37,8 @@ def measure(setting: Setting) -> Iterator[Figure]:
     size = setting.scaled(100_000)
     story = Story("Fleet", ("maker",), partial(fill, size))
     with played(story, setting.folder / "devnet", short=False, explore=True) as (devnet, _):
-        yield from visits(devnet.mirror.wait(_PATIENCE_MS / 1_000, caught_up=True), size)
+        url = devnet.mirror.wait(_PATIENCE_MS / 1_000, caught_up=True)
+        yield from visits(url, devnet.mirror.link("/rules"), size)
 
 
 async def fill(size: int, stage: Stage) -> Ending:
@@ -63,14 +64,14 @@ async def fill(size: int, stage: Stage) -> Ending:
     return Ending([])
 
 
-def visits(url: str, size: int) -> Iterator[Figure]:
-    """Yields the figures of a mirror that has the fleet."""
+def visits(url: str, link: str, size: int) -> Iterator[Figure]:
+    """Yields the figures of a mirror that has the fleet; `link` logs the browser in."""
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
         page = browser.new_page()
         page.set_default_timeout(_PATIENCE_MS)
         for reader in READERS:
-            page.goto(url + "/rules")
+            page.goto(link)
             page.request.post(url + "/switch", form={"identity": reader}, headers={"Origin": url})
             for path in PATHS:
                 median = statistics.median(_visit_ms(page, url + path) for _ in range(_TRIES))

@@ -74,7 +74,7 @@ class Consortium:
         with closing(
             http.client.HTTPConnection(self._addresses[member], timeout=120)
         ) as connection:
-            connection.request("GET", f"/api/v1{path}")
+            connection.request("GET", f"/api/v1{path}", headers=self.mirrors[member].headers())
             response = connection.getresponse()
             return json.load(response) if response.status == http.HTTPStatus.OK else None
 

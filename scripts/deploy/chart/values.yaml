@@ -53,7 +53,7 @@ mirror:
   databaseSecret: ""
   # A Secret of the type kubernetes.io/tls, and one with the logins.json of `mirror login add`.
   # The first needs the second, or ssoSecret. Without it the mirror has no Service, and
-  # `kubectl port-forward` reaches it.
+  # `kubectl port-forward` reaches it; the chart's notes say how to add a login then.
   # The mirror reads the certificate at its start, so restart it after a renewal.
   tlsSecret: ""
   loginsSecret: ""

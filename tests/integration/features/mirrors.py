@@ -107,7 +107,8 @@ class SharedMirror:
 
     async def start(self) -> None:
         serving = asyncio.get_running_loop().create_future()
-        database, settings = str(self.folder / "mirror.sqlite"), Settings("127.0.0.1:0")
+        database = str(self.folder / "mirror.sqlite")
+        settings = Settings("127.0.0.1:0", is_open=True)
         arguments = self._source, self.folder, database, settings, serving.set_result
         self._task = asyncio.create_task(running.run(*arguments, sends_triggers=False))
         await asyncio.wait([serving, self._task], return_when=asyncio.FIRST_COMPLETED)

@@ -12,7 +12,9 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from urllib.request import urlopen
+from urllib.error import HTTPError
+from urllib.parse import parse_qs, urlsplit
+from urllib.request import Request, urlopen
 
 import pytest
 
@@ -20,6 +22,7 @@ from tests.support.cli.user import WITHIN_S, User
 from tests.support.mirror.screenshot import photograph
 from twinledger.devnet.control import running_devnets, take_down
 from twinledger.devnet.mirror import MirrorProcess
+from twinledger.ledger.catalogue.steps import Step
 
 _ADDRESS = re.compile(r"The explorer shows this story at (\S+)")
 
@@ -56,6 +59,16 @@ def _address(process: "subprocess.Popen[str]") -> str:
     raise AssertionError("".join(lines))
 
 
+def fetched(url: str, token: str | None = None) -> tuple[int, str]:
+    headers = {"Authorization": f"Bearer {token}"} if token else {}
+    try:
+        with urlopen(Request(url, headers=headers), timeout=WITHIN_S) as answer:
+            return answer.status, answer.read().decode()
+    except HTTPError as refusal:
+        with refusal:
+            return refusal.code, refusal.read().decode()
+
+
 def test_a_devnet_prints_its_explorer_and_stops_it_even_after_its_folder_is_deleted(
     tmp_path: Path,
 ) -> None:
@@ -64,11 +77,18 @@ def test_a_devnet_prints_its_explorer_and_stops_it_even_after_its_folder_is_dele
     try:
         printed = user.type("devnet", "up", "--nodes", "1", "--dir", folder, "--detach")
         url = mirror.wait(WITHIN_S, caught_up=True)
-        assert f"Explorer: {url}\n" in printed
-        with urlopen(f"{url}/api/v1/members", timeout=WITHIN_S) as answer:
-            assert b"utility" in answer.read()
-        status = user.attempt("devnet", "status", "--dir", folder, "--json").stdout
-        assert json.loads(status)["mirror"] == url
+        file = folder / "mirror" / "token"
+        token = file.read_text().strip()
+        link = f"{url}/login?token={token}"
+        assert f"Explorer: {link}\n" in printed
+        assert file.stat().st_mode & 0o777 == 0o600
+        assert fetched(f"{url}/api/v1/members")[0] == 401
+        assert "utility" in fetched(f"{url}/api/v1/members", token)[1]
+        advice = re.sub("</?code>", "`", fetched(f"{url}/login")[1])
+        assert link in user.follow(Step.SHOW_DEVNET, advice, devnet=folder)
+        status = json.loads(user.attempt("devnet", "status", "--dir", folder, "--json").stdout)
+        assert (status["mirror"], status["explorer"]) == (url, link)
+        assert token not in mirror.log.read_text()
         shutil.rmtree(folder)
     finally:
         report = take_down(folder)
@@ -76,6 +96,23 @@ def test_a_devnet_prints_its_explorer_and_stops_it_even_after_its_folder_is_dele
     assert (set(report.stopped) - {"utility-1"}, report.killed) == ({"mirror"}, ())
     assert folder not in running_devnets()
     assert mirror.find() is None
+
+
+@pytest.mark.full
+def test_a_devnets_mirror_is_open_only_while_the_variable_says_so(tmp_path: Path) -> None:
+    folder = tmp_path / "D"
+    up = ("devnet", "up", "--nodes", "1", "--dir", folder, "--detach", "--mirror")
+    mirror = MirrorProcess(folder)
+    try:
+        printed = User(TWINLEDGER_DEVNET_OPEN="1").type(*up)
+        url = mirror.wait(WITHIN_S, caught_up=True)
+        assert f"Explorer: {url}\nEvery user of this machine can read" in printed
+        assert fetched(f"{url}/api/v1/members")[0] == 200
+        assert "Every user of this machine" in User().type("devnet", "status", "--dir", folder)
+        assert f"Explorer: {mirror.link()}\n" in User().type(*up)
+        assert fetched(f"{url}/api/v1/members")[0] == 401
+    finally:
+        take_down(folder)
 
 
 @pytest.mark.full
@@ -101,10 +138,12 @@ def test_on_a_terminal_the_demonstration_opens_the_map_and_runs_until_interrupte
     browser.chmod(0o755)
     folder = tmp_path / "D"
     with demonstration("--short", "--dir", str(folder), browser=str(browser)) as url:
-        mirror, _, query = url.partition("/map?")
-        assert "twin=tank-2" in query
-        with urlopen(f"{mirror}/api/v1/twins/tank-1", timeout=WITHIN_S) as answer:
-            assert b"level" in answer.read()
+        link = urlsplit(url)
+        (page,), (token,) = map(parse_qs(link.query).get, ("next", "token"))
+        assert re.fullmatch(r"/map\?.*twin=tank-2.*", page)
+        tank = f"http://{link.netloc}/api/v1/twins/tank-1"
+        assert fetched(tank)[0] == 401
+        assert "level" in fetched(tank, token)[1]
         photograph(url, tmp_path / "map.png")
         deadline = time.monotonic() + WITHIN_S
         while not opened.exists():
@@ -112,3 +151,4 @@ def test_on_a_terminal_the_demonstration_opens_the_map_and_runs_until_interrupte
             time.sleep(0.1)
         assert opened.read_text() == f"{url}\n"
     assert take_down(folder).stopped == ()
+    assert MirrorProcess(folder).token() != token

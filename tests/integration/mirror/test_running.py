@@ -1,6 +1,7 @@
 """`twinledger mirror run`, `status` and `check`, with a real process."""
 
 import http.client
+import os
 import subprocess
 import sys
 from contextlib import closing
@@ -8,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import requests
 
 from tests.support.cli.commands import answer, refusal
 from tests.support.cli.user import WITHIN_S, User, until
@@ -17,6 +19,7 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.single_node import free_address
 from twinledger.client import Profile
 from twinledger.client import operations as op
+from twinledger.ledger.catalogue.steps import Step
 
 
 def test_a_running_mirror_reports_its_address_its_height_and_its_node(served: MirrorRun):
@@ -31,6 +34,38 @@ def test_a_running_mirror_reports_its_address_its_height_and_its_node(served: Mi
     assert status["certified_height"] >= status["height"] >= height
     assert served.url in User().type("mirror", "status", *served.where)
     assert "is certified by utility." in User().type("mirror", "check", *served.where)
+
+
+@pytest.mark.full
+def test_an_operators_mirror_serves_nothing_until_the_login_that_it_advises_is_added(
+    served: MirrorRun, tmp_path: Path
+):
+    user, profile, address = User(), tmp_path / "admin.toml", free_address()
+    replace(served.layout.profile, key=served.layout.key_file("utility/admin")).save(profile)
+    words = ["mirror", "run", "--profile", profile, "--dir", tmp_path / "m", "--listen", address]
+    with (
+        subprocess.Popen(
+            [sys.executable, "-m", "twinledger.cli", *words],
+            env={name: text for name, text in os.environ.items() if "PYTEST" not in name},
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as process,
+        requests.Session() as program,
+    ):
+        try:
+            printed = process.stdout.readline() + process.stdout.readline()
+            program.trust_env = False
+            url = f"http://{address}"
+            until(lambda: program.get(f"{url}/readyz").ok, "a ready mirror")
+            refused = program.get(f"{url}/api/v1/twins")
+            assert (refused.status_code, "mirror login add" in refused.text) == (401, True)
+            assert "mirror login add" in program.get(f"{url}/login").text
+            assert not (tmp_path / "m" / "token").exists()
+            password = "correct horse battery"
+            user.follow(Step.ADD_LOGIN, printed, answer=password, name="ana")
+            assert program.get(f"{url}/api/v1/twins", auth=("ana", password)).ok
+        finally:
+            process.terminate()
 
 
 def test_a_folder_without_a_mirror_is_named_and_left_alone(served: MirrorRun, tmp_path: Path):

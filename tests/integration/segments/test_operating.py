@@ -161,6 +161,7 @@ class Site:
         """Starts a member's mirror, and waits until it has each sample of these twins once."""
         address, where = free_address(), self.as_admin(member)[:2]
         words = ["-m", "twinledger.cli", "mirror", "run", "--dir", folder, "--listen", address]
+        words.append("--open")
         pid = start_detached([*map(str, (*words, *where))], self.folder / f"{member}-mirror.log")
         self.mirror = Process.of(pid)
         self.stack.callback(self.mirror.end, 0)

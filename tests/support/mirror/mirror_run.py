@@ -24,6 +24,7 @@ from twinledger.client.operations import Operation
 from twinledger.devnet.layout import Layout
 
 _ANNOUNCED: Final = re.compile(r"serves at (\S+)")
+_WITH_LOGINS: Final = frozenset({"--require-login", "--public-url", "--keys"})
 
 
 def submit(layout: Layout, *operations: Operation, by: str | None = None) -> TransactionReceipt:
@@ -39,6 +40,8 @@ def submit(layout: Layout, *operations: Operation, by: str | None = None) -> Tra
 class MirrorRun:
     """A mirror's process, which can be killed and started again. `with` starts and stops it.
 
+    It runs with --open, unless its options demand logins or `is_open` is False.
+
     Attributes:
         url: Its address, without a slash at the end; the port changes at every start.
         where: The options that name it in `mirror check` and `mirror status`.
@@ -48,13 +51,20 @@ class MirrorRun:
     """tests/integration/conftest.py replaces it by a fork."""
 
     def __init__(
-        self, layout: Layout, folder: Path, *options: object, database: str | None = None
+        self,
+        layout: Layout,
+        folder: Path,
+        *options: object,
+        database: str | None = None,
+        is_open: bool = True,
     ) -> None:
         self.layout, self.folder, self.url = layout, folder, ""
         self.log = folder.with_name(f"{folder.name}.log")
         self.where = ["--devnet", str(layout.path), "--dir", str(folder)]
         self.where += ["--database", database] if database else []
         self._options = [*self.where, "--listen", "127.0.0.1:0", *map(str, options)]
+        if is_open and _WITH_LOGINS.isdisjoint(self._options):
+            self._options.append("--open")
         self._process: subprocess.Popen[str] | None = None
 
     def __enter__(self) -> Self:

@@ -192,7 +192,9 @@ def rig_in(folder: Path, database_url: str, *, signs: bool = False) -> Iterator[
         mirror = Mirror(database, Follower(database, Source(lambda: profile, admin), folder))
         stack.callback(mirror.close)
         origins = (ALLOWED_ORIGIN,) if signs else ()
-        settings = Settings("127.0.0.1:0", folder / "logins.json", allowed_origins=origins)
+        settings = Settings(
+            "127.0.0.1:0", folder / "logins.json", allowed_origins=origins, is_open=True
+        )
         keys = signer = None
         if signs:
             keys = Keys(folder / "signing-keys", admin.member)

@@ -45,9 +45,9 @@ def photograph(
     viewport = ViewportSize(width=LAPTOP["width"], height=height)
     with launched() as browser, watched(browser.new_page(viewport=viewport)) as page:
         visit(page, url)
-        if "/map" in url:
+        if "/map" in page.url:
             page.wait_for_selector("circle[data-twin]:not(.plain)")  # colours follow the shapes
-        if "/map" not in url and page.locator(".chart").count():
+        if "/map" not in page.url and page.locator(".chart").count():
             page.wait_for_selector(".chart text")
         if button:
             page.get_by_role("button", name=button).first.click()
@@ -64,7 +64,7 @@ def photograph_story(name: str, folder: Path) -> None:
         print_ending(ending)
         for picture, view in ({name: ending.view} | MORE_VIEWS.get(name, {})).items():
             height = HEIGHTS.get(picture, LAPTOP["height"])
-            photograph(f"{devnet.mirror.url()}{view}", Path(f"docs/stories/{picture}.png"), height)
+            photograph(devnet.mirror.link(view), Path(f"docs/stories/{picture}.png"), height)
 
 
 def photograph_tour(folder: Path) -> None:
@@ -74,8 +74,9 @@ def photograph_tour(folder: Path) -> None:
             terminal.type(blocks)
             if section in TOUR:
                 name, view, height, button = TOUR[section]
-                url = Devnet.open(folder / "D").mirror.wait(WITHIN_S, caught_up=True)
-                photograph(url + view, DOCS / "tour" / f"{name}.png", height, button)
+                mirror = Devnet.open(folder / "D").mirror
+                mirror.wait(WITHIN_S, caught_up=True)
+                photograph(mirror.link(view), DOCS / "tour" / f"{name}.png", height, button)
 
 
 if __name__ == "__main__":

@@ -166,7 +166,7 @@ def _add_probes(app: FastAPI) -> None:
 def serving(
     folder: Path, *, with_logins: bool, origin: str = ALLOWED, **more: Any
 ) -> Iterator[Served]:
-    """Serves with TLS and logins, or with neither, and with more settings. One at a time."""
+    """Serves with TLS and logins, or openly, and with more settings. One at a time."""
     with ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setattr(logins, "HASH_COST", (argon2id.OPSLIMIT_MIN, argon2id.MEMLIMIT_MIN))
@@ -174,7 +174,7 @@ def serving(
         patch.setattr(admission, "FRESH_S", 0)
         patch.setattr(admission, "_PATIENCE_S", DEADLINE_S)
         patch.setattr(server, "_SWEEP_S", 0.05)
-        settings = Settings("127.0.0.1:0", folder / "logins.json")
+        settings = Settings("127.0.0.1:0", folder / "logins.json", is_open=True)
         if with_logins:
             logins.add(folder / "logins.json", "first", "utility/admin", PASSWORD)
             settings = Settings("127.0.0.1:0", settings.logins, *write_certificate(folder), True)

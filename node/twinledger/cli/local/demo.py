@@ -110,7 +110,7 @@ def _play(name: str, kept: Path | None, *, short: bool, explore: bool) -> list[s
             if explore and not ending.failures:
                 if story.has_private_series:
                     print_warnings(_lacks_of_explorer())
-                _explore(f"{devnet.mirror.url()}{ending.view}")
+                _explore(devnet.mirror.link(ending.view))
         keep = kept is not None or bool(ending.failures)
     except KeyboardInterrupt:
         keep = kept is not None

@@ -24,13 +24,7 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.consortium.governance.protocol import NEWEST_VERSION
-from twinledger.devnet.control import (
-    READY_SECONDS,
-    Devnet,
-    DownReport,
-    running_devnets,
-    take_down,
-)
+from twinledger.devnet.control import Devnet, DownReport, running_devnets, take_down
 from twinledger.devnet.creation import NODES_MAX, check_members, create
 from twinledger.devnet.following import newest_state
 from twinledger.devnet.layout import FILE_NAME, Layout
@@ -41,7 +35,8 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
-_SIGNING_NOTE = "Every user of this machine can read there, and write as any member."
+_OPEN_NOTE = "Every user of this machine can read there, and write as any member."
+_LINK_NOTE = "This link logs you in. Whoever has it can read there, and write as any member."
 _INSECURE: Final = (
     "This devnet keeps nothing private: any program on this machine can pose as a node."
     " For private data, start one without --insecure."
@@ -151,9 +146,11 @@ def up(
 ) -> None:
     """Creates a trial ledger, or starts it again, and waits until it is ready.
 
-    It prints the address at which a browser shows the ledger. Without --detach it shows a live
+    It prints a link that logs a browser in and shows the ledger. Without --detach it shows a live
     table and takes everything down on Ctrl-C. With --json it prints what `devnet status --json`
     prints.
+
+    With TWINLEDGER_DEVNET_OPEN=1 the mirror demands no login from any user of this machine.
     """
     fresh = not (folder / FILE_NAME).exists()
     wanted = protocol or (2 if preview else None)
@@ -187,6 +184,7 @@ def up(
     if not live:
         _print(net, views, warnings)
     else:
+        _print_explorer(net)  # above the live table, which would cut a long line off
         print_warnings(_with_own(net, warnings))
     if not detach:
         _show_until_interrupted(net.layout.path, live=live)
@@ -206,8 +204,7 @@ def _start_mirror(net: Devnet) -> None:
     """Starts the mirror; its failure is only a warning, because the ledger runs without it."""
     try:
         with spinner("Starting the mirror ..."):
-            net.mirror.start(net.layout)
-            net.mirror.wait(READY_SECONDS)
+            net.mirror_up()
     except LedgerError as error:
         click.echo(f"The nodes run, but there is no explorer: {error.detail}", err=True)
 
@@ -254,7 +251,7 @@ def _show_until_interrupted(folder: Path, *, live: bool) -> None:
 @devnet.command(example="twinledger devnet status --dir D --json")
 @_DIR
 def status(folder: Path) -> None:
-    """Shows the status of every node."""
+    """Shows the status of every node, and the link to the explorer."""
     net, views = _up_to_date(folder)
     _print(net, views)
 
@@ -383,10 +380,11 @@ def _with_own(net: Devnet, warnings: Sequence[str]) -> list[str]:
 def _print(net: Devnet, views: list[NodeView], warnings: Sequence[str] = ()) -> None:
     warnings = _with_own(net, warnings)
     if wants_json():
-        more = {"mirror": net.mirror.url()}
+        more = {"mirror": net.mirror.url(), "explorer": _explorer_link(net)}
         print_json(to_json(net.layout, views) | more | warnings_json(warnings))
         return
     click.echo(_status_text(net, views))
+    _print_explorer(net)
     print_warnings(warnings)
     for note in _notes(views):
         click.echo(note, err=True)
@@ -398,9 +396,17 @@ def _status_text(net: Devnet, views: list[NodeView]) -> str:
     nodes = [node | {"head": node["head"] and node["head"][:12]} for node in status["nodes"]]
     nodes += [node | {"role": "retired"} for node in status["retired"]]
     table = table_text([*_COLUMNS], ([*map(node.get, _COLUMNS.values())] for node in nodes))
+    return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}"
+
+
+def _explorer_link(net: Devnet) -> str | None:
     url = net.mirror.url()
-    explorer = f"\nExplorer: {url}\n{_SIGNING_NOTE}" if url else ""
-    return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}{explorer}"
+    return url if url is None or net.mirror.is_open() else net.mirror.link()
+
+
+def _print_explorer(net: Devnet) -> None:
+    if link := _explorer_link(net):
+        click.echo(f"Explorer: {link}\n{_OPEN_NOTE if net.mirror.is_open() else _LINK_NOTE}")
 
 
 def _notes(views: list[NodeView]) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""`twinledger mirror login`: who may look at a mirror that other machines can reach."""
+"""`twinledger mirror login`: who may look at a mirror."""
 
 import functools
 import os
@@ -35,7 +35,7 @@ from twinledger.portal.web.settings import LOGINS_FILE
 
 @click.group(cls=ExampledGroup, example="twinledger mirror login add ana utility/ana")
 def login() -> None:
-    """Manages who may look at a mirror from other machines.
+    """Manages who may look at a mirror.
 
     Each login stands for one identity of the ledger, and sees what that identity may read. A change
     counts at once, also while the mirror runs.

@@ -33,7 +33,7 @@ _VARIABLES: Final = {
     for name in (
         *("as", "node", "timeout", "dir", "database", "listen", "probes"),
         *("tls-certificate", "tls-key", "require-login", "logins", "allow-origin"),
-        *("public-url", "sso"),
+        *("open", "public-url", "sso"),
         *("sign", "keys", "allow-admin-key"),
         *("webhooks", "access-log"),
         *("no-triggers", "copy-when-behind"),

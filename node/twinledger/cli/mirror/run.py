@@ -2,6 +2,8 @@
 
 import asyncio
 import os
+import shlex
+import sys
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -15,6 +17,7 @@ from twinledger.cli.mirror.options import (
     require_known_variables,
     source_of,
 )
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, rare_option
@@ -22,10 +25,13 @@ from twinledger.files import platform
 from twinledger.files.extras import production_refused
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.logs import configure_logs
 from twinledger.portal.access_log import ACCESS_FILE
 from twinledger.portal.signing.keys import DEFAULT_FOLDER, Keys
+from twinledger.portal.web import owner
+from twinledger.portal.web.logins import read as read_logins
 from twinledger.portal.web.public_url import PublicUrl
 from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RETURN_PATH, Settings
 
@@ -37,20 +43,30 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     default=DEFAULT_ADDRESS,
     show_default=True,
     metavar="HOST:PORT",
-    help="Serve here; port 0 takes a free one. Beyond this machine it needs TLS and logins.",
+    help="Serve here; port 0 takes a free one. Beyond this machine it needs TLS.",
 )
 @rare_option(
     "--probes", metavar="HOST:PORT", help="Serve /livez and /readyz here, without TLS or a login."
 )
 @click.option("--tls-certificate", type=FILE, help="The certificate for HTTPS, with its chain.")
 @click.option("--tls-key", type=FILE, help="That certificate's private key.")
-@click.option(
-    "--require-login", is_flag=True, help="Demand a login on this machine too, as behind a proxy."
+@rare_option(
+    "--open",
+    "is_open",
+    is_flag=True,
+    help="Demand no login: every user of this machine reads everything, private values too."
+    " Only on loopback.",
+)
+@rare_option(
+    "--require-login",
+    is_flag=True,
+    help="Act as if other machines could reach it: start only if it has a login, demand one for"
+    " /readyz too, and make no link for a devnet.",
 )
 @click.option(
     "--public-url",
     metavar="URL",
-    help="Its address behind a proxy, such as https://example.com/ledger. It demands a login.",
+    help="Its address behind a proxy, such as https://example.com/ledger.",
 )
 @click.option("--sso", type=FILE, help="Offer single sign-on as this TOML file says.")
 @logins_option
@@ -63,8 +79,8 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
 @click.option(
     "--sign",
     is_flag=True,
-    help="Sign for the logins and tokens that were added with --sign. It demands a login. With"
-    " --devnet and without --keys, sign as any of its identities for anybody on this machine.",
+    help="Sign for the logins and tokens that were added with --sign. With --devnet and"
+    " without --keys, also sign as any of its identities for whoever has the devnet's link.",
 )
 @click.option(
     "--keys",
@@ -122,6 +138,7 @@ def run(
     probes: str | None,
     tls_certificate: Path | None,
     tls_key: Path | None,
+    is_open: bool,
     require_login: bool,
     public_url: str | None,
     sso: Path | None,
@@ -145,6 +162,9 @@ def run(
     error. It also starts while its node or its database is down, and waits for them. Unless you
     give --timeout, it waits 10 seconds for an answer of its node, not the 30 of other commands.
 
+    It serves nothing without a login, which `twinledger mirror login add` makes. For a devnet it
+    makes a token, and prints a link that carries it.
+
     With that identity it triggers the rules that are due, such as an alarm of silence.
 
     A variable such as TWINLEDGER_MIRROR__TLS_KEY, with two underscores, stands in for an option.
@@ -153,9 +173,18 @@ def run(
     if probes is not None and not names.is_address(probes):
         raise LedgerError(Code.CONFIG_INVALID, "--probes is HOST:PORT, such as 0.0.0.0:7481")
     logins = logins or files.folder / LOGINS_FILE
-    settings = Settings(listen, logins, tls_certificate, tls_key, require_login, allow_origin)
     public = None if public_url is None else PublicUrl.parse(public_url)
-    settings = replace(settings, public_url=public, sso=sso)
+    settings = Settings(
+        listen,
+        logins,
+        tls_certificate,
+        tls_key,
+        require_login,
+        allow_origin,
+        public_url=public,
+        sso=sso,
+        is_open=is_open,
+    )
     if not platform.is_linux() and (public or not settings.host.is_loopback):
         raise production_refused("mirror")
     source = source_of(connection)
@@ -164,6 +193,8 @@ def run(
     signing = _keys(connection, files, keys, allow_admin_key) if sign else None
     if signing and not signing.is_trial:
         settings = replace(settings, require_login=True)
+    if connection.target.devnet and settings.is_local:
+        settings = replace(settings, owner_token=owner.token_in(files.folder))
     if sign:  # imports keep notes, and a service or a container has no home to write to
         os.environ.setdefault("XDG_STATE_HOME", str(files.folder))
     from twinledger.cli.mirror.iceberg import lake_settings
@@ -172,7 +203,7 @@ def run(
     tables = lake_settings(files.folder, lake, lake_every, sql_keep)
     configure_logs(source.identity.name, "info", hides_error_texts=True)
     address = names.host_and_port(probes) if probes else None
-    announce = partial(_announce, settings)
+    announce = partial(_announce, settings, files.folder)
     arguments = source, files.folder, files.database, settings, announce, address
     access_file = access_log or (files.folder / ACCESS_FILE if sign else None)
     run_mirror = partial(running.run, webhooks_file=webhooks, access_file=access_file)
@@ -196,8 +227,27 @@ def _keys(
     return Keys(folder.absolute(), member, frozenset(map(names.identity, admins)))
 
 
-def _announce(settings: Settings, url: str) -> None:
+def _announce(settings: Settings, folder: Path, url: str) -> None:
     proxy = f" for the proxy at {settings.public_url}/" if settings.public_url else ""
     click.echo(f"The mirror serves at {url}{proxy}")
     if settings.sso:
         click.echo(f"Its redirect address is {settings.public_url}{SSO_RETURN_PATH}")
+    elif advice := _how_to_log_in(settings, folder, url):
+        click.echo(advice)
+
+
+def _how_to_log_in(settings: Settings, folder: Path, url: str) -> str | None:
+    """Returns what an operator needs to get in; None if the mirror has ordinary logins."""
+    if settings.is_open:
+        return "It is open: every user of this machine can read everything there."
+    if settings.owner_token and sys.stdout.isatty():
+        return f"This link logs you in: {owner.link(url, settings.owner_token)}"
+    if settings.owner_token:  # the output may be a log, which must not hold the token
+        link = owner.link(url, "TOKEN")
+        return f"Log in at {link} with the TOKEN in {folder / owner.TOKEN_FILE}"
+    if settings.logins is None or read_logins(settings.logins):
+        return None
+    command = next_command(Step.ADD_LOGIN, folder=folder)
+    if settings.logins != folder / LOGINS_FILE:
+        command += f" --logins {shlex.quote(str(settings.logins))}"
+    return f"It has no login yet, and shows nothing without one. Add one while it runs: {command}"

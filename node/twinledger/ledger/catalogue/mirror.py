@@ -197,8 +197,8 @@ MIRROR: dict[Code, Entry] = {
         DENIED,
     ),
     Code.NOT_LOCAL: Entry(
-        "Without logins the mirror answers only its own machine",
-        "Open it as localhost or 127.0.0.1. Behind a proxy, start it with --public-url.",
+        "An open mirror answers only its own machine",
+        "Open it as localhost or 127.0.0.1. Behind a proxy, replace --open by --public-url.",
         DENIED,
     ),
     Code.MIRROR_EXPOSED: Entry(
@@ -221,6 +221,11 @@ MIRROR: dict[Code, Entry] = {
     Code.LOGIN_REFUSED: Entry(
         "The name or the password is wrong",
         "Try again, or ask the mirror's operator for a new password.",
+        UNKNOWN_CALLER,
+    ),
+    Code.LINK_REFUSED: Entry(
+        "This link does not log you in",
+        "It is incomplete, out of date, or for another mirror. Copy the whole of a current link.",
         UNKNOWN_CALLER,
     ),
     Code.LOGIN_THROTTLED: Entry(

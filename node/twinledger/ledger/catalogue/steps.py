@@ -32,6 +32,7 @@ class Step(Enum):
     """A command with placeholders. Within an f-string it is the whole command in backticks."""
 
     START_DEVNET = "devnet up --dir DEVNET"
+    SHOW_DEVNET = "devnet status --dir DEVNET"
     UPGRADE_DEVNET = "devnet up --protocol 2 --detach --dir DEVNET"
     UPGRADE_DEVNET_TO_3 = "devnet up --protocol 3 --detach --dir DEVNET"
     RESTART_DEVNET_NODE = "devnet restart NODE --dir DEVNET"
@@ -76,6 +77,7 @@ class Step(Enum):
     RESTORE_PAGE = "publish withdraw --twin TWIN --undo --profile PROFILE"
     PRINT_LABEL = "twin qr TWIN --profile PROFILE"
     RUN_MIRROR = "mirror run --dir FOLDER --profile PROFILE"
+    ADD_LOGIN = "mirror login add NAME IDENTITY --dir FOLDER"
     RETIRE_MIRROR = "mirror retire NAME --profile PROFILE"
     LIST_SET_ASIDE = "mirror webhook list --dir FOLDER"
     RESUME_WEBHOOK = "mirror webhook resume WEBHOOK --dir FOLDER"

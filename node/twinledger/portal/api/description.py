@@ -46,7 +46,7 @@ _SECURITY: Final = {
     "login": {
         "type": "http",
         "scheme": "basic",
-        "description": "A login of `twinledger mirror login`. On loopback none is needed.",
+        "description": "A login of `twinledger mirror login`.",
     },
     "token": {
         "type": "http",

@@ -19,7 +19,7 @@ from twinledger.portal.explorer.acting import waiting
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web.errors import status_of
-from twinledger.portal.web.principals import can_sign, choices_of, login_of
+from twinledger.portal.web.principals import can_sign, choices_of, login_of, principal_of
 from twinledger.proofs.wording.phrases import plural
 
 STYLES: Final = "".join(
@@ -169,7 +169,7 @@ def _mirror_and_principal(visit: Visit) -> None:
             elements.note(f"Mirror of {follower.identity.partition('/')[0]}")
             elements.note(f"Time zone: {viewer_zone.name()}")
         _principal(visit, login)
-        if login:
+        if principal_of(visit.request).session:
             with Tag("form", action="/logout", method="post"):
                 Tag("button", "button", "Log out", type="submit")
 

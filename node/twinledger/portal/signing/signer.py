@@ -152,7 +152,7 @@ class Signer:
     """Signs for the actors of one mirror. Used by the event loop only.
 
     Attributes:
-        is_trial: Whether it has a devnet's keys, among which the machine's own user may choose.
+        is_trial: Whether it has a devnet's keys, among which the devnet's owner may choose.
         identities: Returns the names of the identities that have a key file.
         lookups: Answers what the actions of `actions.patches` must know of a twin.
     """

@@ -10,6 +10,7 @@ from starlette.requests import HTTPConnection
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.ledger import names
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SIGNER, ReadToken
@@ -25,6 +26,7 @@ from twinledger.portal.web.limits import Recent, SingleFlight
 from twinledger.portal.web.logins import TOKEN_PREFIX, CurrentLogins, Login, token_hash
 from twinledger.portal.web.operator_files import CurrentFile
 from twinledger.portal.web.origins import is_encrypted
+from twinledger.portal.web.owner import TOKEN_FILE
 from twinledger.portal.web.passwords import Passwords
 from twinledger.portal.web.principals import SSO_PREFIX, Principal
 from twinledger.portal.web.public_url import prefix_of, public_url_of
@@ -40,7 +42,7 @@ from twinledger.portal.web.sso.configuration import (
 from twinledger.portal.web.sso.configuration import read as read_configuration
 
 CHOICE_COOKIE: Final = "identity"
-"""The purpose of the cookie with the identity that the user of a devnet has switched to."""
+"""The purpose of the cookie with the identity that the owner of a devnet has switched to."""
 FRESH_S: Final = 1.0
 """How long an identity's record is used before it is read again."""
 _PATIENCE_S: Final = 2.0
@@ -67,12 +69,15 @@ class Admission:
 
     Attributes:
         demands_login: Whether a request without credentials is refused.
+        has_owner: Whether it is a devnet's mirror, whose owner logs in with a token.
         sessions: The sessions of browsers.
         sso: The file of single sign-on.
     """
 
     def __init__(self, mirror: Mirror, settings: Settings, signer: Signer | None = None) -> None:
         self.demands_login = settings.demands_login
+        self.has_owner = settings.owner_token is not None
+        self._owner_hash = token_hash(settings.owner_token) if settings.owner_token else None
         self.sessions = Sessions()
         self.sso = CurrentFile(settings.sso, read_configuration, "single sign-on is off")
         self._mirror, self._on_loopback = mirror, settings.host.is_loopback
@@ -91,23 +96,41 @@ class Admission:
             LedgerError: LOGIN_REQUIRED, or the reason why its credentials are refused.
         """
         if headers := request.headers.getlist("authorization"):
-            scheme, _, content = headers[0].partition(" ")
-            if len(headers) == 1 and scheme.lower() == "bearer":
-                if content.strip().startswith(TOKEN_PREFIX):
-                    return await self._by_application(content.strip())
-                return await self._by_token(content, request.scope["path"])
-            if len(headers) == 1 and scheme.lower() == "basic":
-                login = await self.log_in(request, *_name_and_password(content))
-                return Principal.of(login)
-            raise LedgerError(Code.LOGIN_REQUIRED, "send one Authorization, Basic or Bearer")
+            return await self._by_authorization(request, headers)
         if not self.demands_login:
-            return self._own_user(request)
+            return self.owner(request)
         cookie = request.cookies.get(cookie_name(request, "session"), "")
         principal = self.sessions.use(key_of(cookie))
         if principal is None:
-            raise LedgerError(Code.LOGIN_REQUIRED)
+            raise LedgerError(Code.LOGIN_REQUIRED, self._how_to_get_a_login())
+        if principal.credential is None:
+            return self.owner(request, principal.session)
         await self.confirm(principal)
         return principal
+
+    def is_owners_token(self, token: str) -> bool:
+        """Returns whether this is the token of a devnet's owner."""
+        return token_hash(token) == self._owner_hash  # hashes, so the time tells nothing of it
+
+    def owner(self, request: HTTPConnection, session: bytes | None = None) -> Principal:
+        """Returns the principal of the mirror's owner, for whom only a devnet's mirror signs."""
+        identity = self._mirror.follower.identity
+        if self._signer is None or not self._signer.is_trial:
+            return Principal(identity, session=session)
+        chosen = request.cookies.get(cookie_name(request, CHOICE_COOKIE))
+        if chosen and chosen in self._signer.identities():
+            identity = IdentityName(chosen)
+        return Principal(identity, session=session, may_sign=True)
+
+    def _how_to_get_a_login(self) -> str:
+        if self.has_owner:
+            return (
+                f"a devnet's mirror has a file named {TOKEN_FILE} in its folder; send its content"
+                ' in the header "Authorization: Bearer TOKEN"'
+            )
+        if self._all_logins() or self.sso.get():
+            return ""
+        return f"it has none yet; its operator adds one with {Step.ADD_LOGIN}"
 
     async def log_in(self, request: HTTPConnection, name: str, password: str) -> Login:
         """Returns the login with this name and password, if its identity may read.
@@ -156,6 +179,8 @@ class Admission:
             LedgerError: LOGIN_REQUIRED, TOKEN_REFUSED, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or
                 IDENTITY_NOT_VALID.
         """
+        if principal.session and self.sessions.use(principal.session) is None:
+            raise LedgerError(Code.LOGIN_REQUIRED, "the session has ended")
         if principal.credential is None:
             return
         if principal.login is not None:
@@ -177,8 +202,6 @@ class Admission:
             raise LedgerError(Code.LOGIN_REQUIRED, "the login was changed or removed")
         if 0 < login.expires_at_us <= self._mirror.now_us():
             raise LedgerError(Code.LOGIN_REQUIRED, "the token has expired")
-        if principal.session and self.sessions.use(principal.session) is None:
-            raise LedgerError(Code.LOGIN_REQUIRED, "the session has ended")
 
     def _current_login(self, name: str, credential: bytes) -> Login | None:
         """Returns what the files now say of a login, or raises why a template cannot give it."""
@@ -208,15 +231,18 @@ class Admission:
         signing = {each.identity for each in logins if each.signs}
         return Taken({own, *(each.identity for each in logins)}, signing)
 
-    def _own_user(self, request: HTTPConnection) -> Principal:
-        """Returns the machine's own user, for whom only a devnet's mirror signs."""
-        identity = self._mirror.follower.identity
-        if self._signer is None or not self._signer.is_trial:
-            return Principal(identity)
-        chosen = request.cookies.get(cookie_name(request, CHOICE_COOKIE))
-        if chosen and chosen in self._signer.identities():
-            identity = IdentityName(chosen)
-        return Principal(identity, may_sign=True)
+    async def _by_authorization(self, request: HTTPConnection, headers: list[str]) -> Principal:
+        scheme, _, content = headers[0].partition(" ")
+        if len(headers) > 1 or scheme.lower() not in ("basic", "bearer"):
+            raise LedgerError(Code.LOGIN_REQUIRED, "send one Authorization, Basic or Bearer")
+        if scheme.lower() == "basic":
+            return Principal.of(await self.log_in(request, *_name_and_password(content)))
+        token = content.strip()
+        if self.is_owners_token(token):
+            return self.owner(request)
+        if token.startswith(TOKEN_PREFIX):
+            return await self._by_application(token)
+        return await self._by_token(token, request.scope["path"])
 
     async def _by_application(self, token: str) -> Principal:
         wanted = token_hash(token)  # a hash, so the time of the search tells nothing of a token

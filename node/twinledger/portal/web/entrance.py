@@ -1,6 +1,7 @@
 """The only addresses that need no login: /login and below, /logout, /healthz and /verifier.html.
 
-They are no routes of the application, so a request without a login never reaches that.
+They are no routes of the application, so a request without a login never reaches that. The guard
+itself answers /readyz for a stranger, on a mirror that serves only its own machine.
 """
 
 import html
@@ -10,20 +11,20 @@ from http import HTTPStatus
 from importlib.resources import files
 from string import Template
 from typing import Final
-from urllib.parse import parse_qsl, quote
+from urllib.parse import parse_qsl, quote, urlencode
 
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, PlainTextResponse, RedirectResponse, Response
 
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal import access_log
 from twinledger.portal.web import errors, verifier_page
 from twinledger.portal.web.admission import Admission, cookie_name
 from twinledger.portal.web.limits import TokenBucket
-from twinledger.portal.web.logins import Login
 from twinledger.portal.web.origins import is_encrypted
 from twinledger.portal.web.passwords import browser_mark
-from twinledger.portal.web.principals import SSO_PREFIX
+from twinledger.portal.web.principals import SSO_PREFIX, Principal
 from twinledger.portal.web.public_url import prefix_of
 from twinledger.portal.web.sessions import key_of
 from twinledger.portal.web.settings import SSO_PATH, SSO_RETURN_PATH, Settings
@@ -70,8 +71,9 @@ class Entrance:
         return await self._answer_about_login(request, path)
 
     async def _answer_about_login(self, request: Request, path: str) -> Response:
+        target = own_target(request.query_params.get("next", ""))
         if not self._admission.demands_login:
-            return RedirectResponse("/", HTTPStatus.SEE_OTHER)
+            return RedirectResponse(target, HTTPStatus.SEE_OTHER)
         if path == "/logout":
             return self._log_out(request)
         if request.method == "POST":
@@ -79,7 +81,18 @@ class Entrance:
         if self._flow and path != "/login":
             step = self._go_to_provider if path == SSO_PATH else self._come_from_provider
             return await step(request, self._flow)
-        return self._form(request, request.query_params.get("next", ""))
+        if "token" in request.query_params:
+            return self._follow_link(request, target)
+        is_refused = request.query_params.get("link") == "refused"
+        error = LedgerError(Code.LINK_REFUSED) if is_refused else None
+        return self._form(request, target, error=error)
+
+    def _follow_link(self, request: Request, target: str) -> Response:
+        """Logs a devnet's owner in. It always redirects, so that no page's address has a token."""
+        if self._admission.is_owners_token(request.query_params["token"]):
+            return self._start_session(request, self._admission.owner(request), target)
+        query = urlencode({"link": "refused", "next": target})
+        return RedirectResponse(f"/login?{query}", HTTPStatus.SEE_OTHER)
 
     def _verifier(self, request: Request) -> Response:
         address = self._admission.address_of(request)
@@ -96,7 +109,7 @@ class Entrance:
             login = await self._admission.log_in(request, name, fields.get("password", ""))
         except LedgerError as error:
             return self._form(request, target, name, error)
-        response = self._start_session(request, login, target)
+        response = self._start_session(request, Principal.of(login), target)
         set_cookie(request, response, "browser", browser_mark(login), _MARK_LIFETIME_S)
         return response
 
@@ -124,7 +137,7 @@ class Entrance:
                 logger.warning("refused a single sign-on from %s: %s", address, error.detail)
                 set_cookie(request, response, _LEFT, "yes", _MARK_LIFETIME_S)
             return response
-        response = self._start_session(request, login, target_of(ticket))
+        response = self._start_session(request, Principal.of(login), target_of(ticket))
         for purpose in (_TICKET, _LEFT):
             set_cookie(request, response, purpose, "", lifetime_s=0)
         return response
@@ -134,12 +147,12 @@ class Entrance:
             raise LedgerError(Code.SSO_UNAVAILABLE)
         return configuration
 
-    def _start_session(self, request: Request, login: Login, target: str) -> Response:
-        logger.info("%s has logged in as %s", login.name, login.identity)
-        access_log.note(request.scope, action="login", account=login.name, identity=login.identity)
+    def _start_session(self, request: Request, who: Principal, target: str) -> Response:
+        logger.info("%s has logged in as %s", who.login or "the devnet's owner", who.identity)
+        access_log.note(request.scope, action="login", account=who.account, identity=who.identity)
         self._admission.sessions.end(key_of(_cookie(request, "session")))
         response = RedirectResponse(own_target(target), HTTPStatus.SEE_OTHER)
-        set_cookie(request, response, "session", self._admission.sessions.start(login))
+        set_cookie(request, response, "session", self._admission.sessions.start(who))
         return response
 
     def _log_out(self, request: Request) -> Response:
@@ -168,11 +181,14 @@ class Entrance:
             # A link, because the page's policy lets no form lead to another site.
             start = f"{prefix_of(request)}{SSO_PATH}?next={quote(own_target(target))}"
             button = f'<a id="sso" href="{start}">Log in with {html.escape(sso.label)}</a>'
+        has_passwords = self._admission.has_passwords()
         page = _PAGE.substitute(
             prefix=prefix_of(request),
+            introduction=self._introduction(has_form=has_passwords or sso is not None),
             problem=problem,
             sso=button,
-            passwords="hidden" if sso and not self._admission.has_passwords() else "",
+            passwords="" if has_passwords else "hidden",
+            footer="" if has_passwords or sso else "hidden",
             next=html.escape(own_target(target)),
             name=html.escape(name),
             name_focus="" if name or sso else "autofocus",
@@ -181,6 +197,21 @@ class Entrance:
         # 401 needs a challenge, at which a browser would open its own dialog.
         return HTMLResponse(
             page, HTTPStatus.FORBIDDEN if status is HTTPStatus.UNAUTHORIZED else status, headers
+        )
+
+    def _introduction(self, *, has_form: bool) -> str:
+        """Returns the HTML that says how to get in. It names no folder: strangers read it."""
+        if self._admission.has_owner:
+            return (
+                "<p>This is a trial ledger. Open the link that was printed when it started."
+                " This command prints the link again, with the ledger's folder for DEVNET:</p>"
+                f"<code>{Step.SHOW_DEVNET.command()}</code>"
+            )
+        if has_form:
+            return "<p>Your login decides which twins you see.</p>"
+        return (
+            "<p>Nobody has a password for this mirror yet. Its operator adds a login with this"
+            f" command, and you then reload this page:</p><code>{Step.ADD_LOGIN.command()}</code>"
         )
 
 

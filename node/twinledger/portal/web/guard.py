@@ -12,6 +12,7 @@ from urllib.parse import unquote
 
 from fastapi import FastAPI
 from starlette.requests import ClientDisconnect, HTTPConnection, Request
+from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
@@ -61,6 +62,7 @@ class Guard:
         self._open: Counter[tuple[str, bool]] = Counter()
         self._allowed_origins = settings.allowed_origins
         self._public_url = settings.public_url
+        self._is_local = settings.is_local
         self._answer_with_cors = origins.with_cors(self._answer, settings.allowed_origins)
         pages.guard_messages()
 
@@ -103,9 +105,13 @@ class Guard:
         try:
             principal = await self._admission.identify(request)
         except LedgerError:
-            if not _is_browser_without_header(request):
+            if self._is_local and _is_probe_without_header(request):
+                response = await self._readiness()
+            elif _is_browser_without_header(request):
+                response = entrance.to_login(Request(scope))
+            else:
                 raise
-            await entrance.to_login(Request(scope))(scope, receive, answer.send)
+            await response(scope, receive, answer.send)
             return
         pages.require_own_socket(request, principal)
         check = partial(self._admission.check, principal)
@@ -116,7 +122,7 @@ class Guard:
             receive = _bounded_body(request, receive, *BODY)
         else:
             receive = partial(self._paced, receive, principal)
-        with self._watched(scope, principal):
+        with self._counted(scope, principal), self._watched(scope, principal):
             try:
                 if origins.is_for_api(scope) and scope["method"] == "HEAD":
                     await self.app({**scope, "method": "GET"}, receive, answer.send_headers_only)
@@ -125,10 +131,18 @@ class Guard:
             finally:
                 pages.drop_surplus(scope, principal)
 
+    async def _readiness(self) -> Response:
+        """Answers a stranger's /readyz. An error has no detail, which may name the database."""
+        try:
+            await self._mirror.require_ready()
+        except LedgerError as error:
+            raise LedgerError(error.code) from None
+        return PlainTextResponse("ok\n")
+
     @contextmanager
-    def _watched(self, scope: Scope, principal: Principal) -> Iterator[None]:
-        """Counts a request for its account, and hangs up if its principal loses the right to it."""
-        if principal.credential is None:  # the machine's own user
+    def _counted(self, scope: Scope, principal: Principal) -> Iterator[None]:
+        """Counts a request for its account, or raises LOGIN_OVER_LIMIT."""
+        if principal.credential is None:  # the mirror's owner has no limits
             yield
             return
         account, signs = principal.account, principal.may_sign and self._signer is not None
@@ -145,6 +159,14 @@ class Guard:
             raise LedgerError(Code.LOGIN_OVER_LIMIT, detail)
         bucket.take(account)
         self._open[account, is_write] += 1
+        try:
+            yield
+        finally:
+            self._open -= Counter([(account, is_write)])
+
+    @contextmanager
+    def _watched(self, scope: Scope, principal: Principal) -> Iterator[None]:
+        """Hangs up if a request's principal loses the right to it."""
         watching: list[asyncio.TimerHandle | asyncio.Task[None]] = []
 
         def watch() -> None:  # most requests end sooner, and need no task
@@ -155,7 +177,6 @@ class Guard:
             yield
         finally:
             watching[-1].cancel()
-            self._open -= Counter([(account, is_write)])
 
     async def _watch(self, scope: Scope, principal: Principal) -> None:
         try:
@@ -208,6 +229,12 @@ class _Answer:
             await response(self._scope, self._receive, self.send)
         else:
             await self._send({"type": "websocket.close"})  # before its acceptance that means 403
+
+
+def _is_probe_without_header(request: HTTPConnection) -> bool:
+    """Returns whether somebody without credentials asks if the mirror is ready."""
+    is_probe = request.scope["path"] == "/readyz" and request.scope.get("method") in ("GET", "HEAD")
+    return is_probe and "authorization" not in request.headers
 
 
 def _is_browser_without_header(request: HTTPConnection) -> bool:

@@ -28,10 +28,10 @@ class Principal:
 
     Attributes:
         identity: The ledger identity whose policies decide every answer.
-        login: The name of the login or token; None for a signed token, and for the machine's user.
+        login: The name of the login or token; None for a signed token, and for the mirror's owner.
         session: The key of the browser's session; None if there is none to log out of.
         credential: The password hash or public key that admitted it. If that changes, the visit
-            ends. None for the mirror's own identity.
+            ends. None for the mirror's owner, who has a devnet's token or uses an open mirror.
         token_account: The name to which a token is charged; see `concurrency_limiter.account_of`.
         may_sign: Whether a mirror that holds its identity's key signs for it.
     """
@@ -92,9 +92,11 @@ def identity_of(request: HTTPConnection) -> IdentityName:
 
 
 def login_of(request: HTTPConnection) -> str | None:
-    """Returns the name of the login that can log out, or None if there is no session."""
+    """Returns the name with which a browser has logged in; None without one."""
     principal = principal_of(request)
-    return (principal.login or "").removeprefix(SSO_PREFIX) if principal.session else None
+    if principal.session is None or principal.login is None:
+        return None
+    return principal.login.removeprefix(SSO_PREFIX)
 
 
 def mirror_of(request: HTTPConnection) -> Mirror:
@@ -126,7 +128,7 @@ def can_sign(request: HTTPConnection) -> bool:
 
 
 def choices_of(request: HTTPConnection) -> list[str]:
-    """Returns the identities to which a principal may switch; none but on a devnet's mirror."""
+    """Returns the identities to which a principal may switch; none but for a devnet's owner."""
     signer: Signer | None = request.scope.get(_SIGNER)
-    is_open = principal_of(request).credential is None and signer is not None and signer.is_trial
-    return signer.identities() if signer and is_open else []
+    is_owner = principal_of(request).credential is None
+    return signer.identities() if is_owner and signer and signer.is_trial else []

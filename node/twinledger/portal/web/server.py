@@ -37,12 +37,12 @@ class Port:
 
         Raises:
             LedgerError: ADDRESS_IN_USE, CONFIG_INVALID, TLS_UNUSABLE, KEY_EXPOSED,
-                IDENTITY_SHARED, or MIRROR_EXPOSED if logins are demanded and there is none.
+                IDENTITY_SHARED, or MIRROR_EXPOSED if it is for others, who have no login.
         """
         known = logins.read(settings.logins) if settings.demands_login and settings.logins else {}
         if settings.sso:
             check_at_start(settings.sso, known.values())
-        if settings.demands_login and not (known or settings.sso):
+        if settings.demands_login and not (known or settings.sso or settings.is_local):
             detail = "it has no login yet, which --sign and --public-url demand on 127.0.0.1 too"
             raise LedgerError(Code.MIRROR_EXPOSED, detail)
         self.tls = None

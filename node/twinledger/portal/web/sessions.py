@@ -3,11 +3,10 @@
 import hashlib
 import secrets
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from twinledger.portal.web.limits import KEYS_MAX, Clock
-from twinledger.portal.web.logins import Login
 from twinledger.portal.web.principals import Principal
 
 LIFETIME_S: Final = 12 * 3600
@@ -38,17 +37,17 @@ class Sessions:
         self._clock_s = clock_s
         self._open: dict[bytes, _Session] = {}
 
-    def start(self, login: Login) -> str:
+    def start(self, principal: Principal) -> str:
         """Starts a session and returns its cookie. Beyond the limit, ends the least used one."""
         now_s, cookie = self._clock_s(), secrets.token_urlsafe(32)
         self._open = {key: each for key, each in self._open.items() if not each.is_over(now_s)}
-        own = [key for key, each in self._open.items() if each.principal.login == login.name]
+        own = [key for key, each in self._open.items() if each.principal.login == principal.login]
         if len(own) >= SESSIONS_OF_A_LOGIN_MAX:
             self.end(min(own, key=lambda key: self._open[key].used_s))
         elif len(self._open) >= KEYS_MAX:  # no file limits the people of a single sign-on
             self.end(min(self._open, key=lambda key: self._open[key].used_s))
-        principal = Principal.of(login, key_of(cookie))
-        self._open[key_of(cookie)] = _Session(principal, now_s, now_s)
+        key = key_of(cookie)
+        self._open[key] = _Session(replace(principal, session=key), now_s, now_s)
         return cookie
 
     def use(self, key: bytes) -> Principal | None:

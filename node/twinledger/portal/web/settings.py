@@ -31,13 +31,15 @@ class Settings:
 
     Attributes:
         address: HOST:PORT to listen on. Port 0 takes any free one.
-        logins: The file of logins, which need not exist while no login is demanded.
+        logins: The file of logins, which need not exist.
         certificate: The TLS certificate with its chain, in PEM.
         key: The certificate's private key, in PEM.
-        require_login: Demands a login on loopback too, as is needed behind a proxy.
+        require_login: Whether to treat it as if other machines could reach it, as by a proxy.
         allowed_origins: The other sites whose pages may call REST and AAS.
-        public_url: The address at which people reach it through a proxy. It demands a login.
+        public_url: The address at which people reach it through a proxy.
         sso: The file of single sign-on.
+        is_open: Whether it serves every user of this machine without a login.
+        owner_token: The token with which the owner of a devnet logs in.
         host: The IP address that is bound. It is resolved once, so that the address which was
             judged to be loopback is also the one that is bound.
         port: The port of `address`.
@@ -51,6 +53,8 @@ class Settings:
     allowed_origins: tuple[str, ...] = ()
     public_url: PublicUrl | None = field(default=None, kw_only=True)
     sso: Path | None = field(default=None, kw_only=True)
+    is_open: bool = field(default=False, kw_only=True)
+    owner_token: str | None = field(default=None, kw_only=True, repr=False)
     host: IPv4Address | IPv6Address = field(init=False)
     port: int = field(init=False)
 
@@ -61,6 +65,12 @@ class Settings:
         object.__setattr__(self, "port", port)
         if (self.certificate is None) != (self.key is None):
             raise LedgerError(Code.CONFIG_INVALID, "TLS needs both a certificate and its key")
+        if self.is_open and not self.is_local:
+            detail = (
+                "--open works only on a loopback address, and not with --public-url,"
+                " --require-login, or --sign for real keys; leave --open out"
+            )
+            raise LedgerError(Code.CONFIG_INVALID, detail)
         if not host.is_loopback and self.certificate is None:
             raise LedgerError(Code.MIRROR_EXPOSED, f"there is no TLS certificate for {host}")
         if self.sso and self.public_url is None:
@@ -77,7 +87,12 @@ class Settings:
     @property
     def demands_login(self) -> bool:
         """Whether every principal must log in. Otherwise the mirror acts as its own identity."""
-        return self.require_login or self.public_url is not None or not self.host.is_loopback
+        return not self.is_open
+
+    @property
+    def is_local(self) -> bool:
+        """Whether it serves only this machine."""
+        return self.host.is_loopback and self.public_url is None and not self.require_login
 
 
 def _resolve(address: str) -> tuple[IPv4Address | IPv6Address, int]:

@@ -1,4 +1,4 @@
-"""Lets the user of a devnet's mirror act as any of its identities, without a login."""
+"""Lets the owner of a devnet act as any of its identities."""
 
 from http import HTTPStatus
 from typing import Final

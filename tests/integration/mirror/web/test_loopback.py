@@ -1,4 +1,4 @@
-"""A mirror on loopback without logins: other sites, errors, and clients that misbehave."""
+"""An open mirror on loopback: other sites, errors, and clients that misbehave."""
 
 import logging
 from contextlib import suppress

@@ -1,8 +1,8 @@
 from twinledger.ledger.names import IdentityName
-from twinledger.portal.web.logins import Login
+from twinledger.portal.web.principals import Principal
 from twinledger.portal.web.sessions import SESSIONS_OF_A_LOGIN_MAX, Sessions, key_of
 
-ANA, BEN = (Login(name, IdentityName(f"utility/{name}"), b"hash") for name in ("ana", "ben"))
+ANA, BEN = (Principal(IdentityName(f"utility/{name}"), name) for name in ("ana", "ben"))
 
 
 def test_a_session_ends_two_hours_after_its_last_use(clock):

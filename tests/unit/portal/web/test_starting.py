@@ -7,14 +7,29 @@ import pytest
 from tests.support.certificates.web_certificate import write_certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.web import errors, logins
+from twinledger.portal.web.public_url import PublicUrl
 from twinledger.portal.web.server import Port
 from twinledger.portal.web.settings import Settings
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "127.8.9.1", "[::1]", "localhost"])
-def test_on_loopback_a_login_is_demanded_only_on_request(host):
-    assert not Settings(f"{host}:7480").demands_login
-    assert Settings(f"{host}:7480", require_login=True).demands_login
+def test_on_loopback_a_login_is_demanded_unless_the_mirror_is_opened(host):
+    assert Settings(f"{host}:7480").demands_login
+    assert not Settings(f"{host}:7480", is_open=True).demands_login
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"address": "0.0.0.0:7480"},
+        {"require_login": True},
+        {"public_url": PublicUrl.parse("https://ledger.example")},
+    ],
+    ids=["address", "required", "proxy"],
+)
+def test_a_mirror_that_others_can_reach_cannot_be_opened(settings):
+    with pytest.raises(LedgerError, match=r"CONFIG_INVALID.*--open works only on a loopback"):
+        Settings(**settings, is_open=True)
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "0", "[::]", "192.0.2.1"])

@@ -312,6 +312,7 @@ export type Code =
   | "TLS_UNUSABLE"
   | "LOGIN_REQUIRED"
   | "LOGIN_REFUSED"
+  | "LINK_REFUSED"
   | "LOGIN_THROTTLED"
   | "LOGIN_OVER_LIMIT"
   | "LOGIN_EXISTS"
@@ -715,11 +716,12 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   NO_OPEN_ALARM: {"sentence": "The twin has no such open alarm", "nextStep": "Nothing was written. It may be closed already; `twinledger alarm list --profile PROFILE` shows the open ones."},
   CURSOR_CUT_OFF: {"sentence": "The cursor's block was cut off by a recovery, or belongs to another ledger", "nextStep": "Updates that you received may be void. Read the twins again, and stream from that height."},
   CROSS_SITE: {"sentence": "The request comes from another site", "nextStep": "Open the mirror at its own address. For your own page, start it with --allow-origin."},
-  NOT_LOCAL: {"sentence": "Without logins the mirror answers only its own machine", "nextStep": "Open it as localhost or 127.0.0.1. Behind a proxy, start it with --public-url."},
+  NOT_LOCAL: {"sentence": "An open mirror answers only its own machine", "nextStep": "Open it as localhost or 127.0.0.1. Behind a proxy, replace --open by --public-url."},
   MIRROR_EXPOSED: {"sentence": "A mirror that others can reach needs TLS and logins", "nextStep": "Give it a certificate and add a login (docs/operations/mirror.md), or let it listen on 127.0.0.1 without --require-login."},
   TLS_UNUSABLE: {"sentence": "The mirror cannot use its TLS certificate", "nextStep": "Give it a valid certificate and the key that belongs to it, both in PEM and without a passphrase."},
   LOGIN_REQUIRED: {"sentence": "This mirror answers only after a login", "nextStep": "Log in at /login. A program sends its token, or a name and password by HTTP Basic."},
   LOGIN_REFUSED: {"sentence": "The name or the password is wrong", "nextStep": "Try again, or ask the mirror's operator for a new password."},
+  LINK_REFUSED: {"sentence": "This link does not log you in", "nextStep": "It is incomplete, out of date, or for another mirror. Copy the whole of a current link."},
   LOGIN_THROTTLED: {"sentence": "There were too many attempts to log in", "nextStep": "Wait a minute, and try again.", "waitingHelps": true},
   LOGIN_OVER_LIMIT: {"sentence": "This login asks more of the mirror than one login may", "nextStep": "Ask less often, close some pages, or give each program a login of its own.", "waitingHelps": true},
   LOGIN_EXISTS: {"sentence": "The mirror has a login of this name already", "nextStep": "Choose another name, or add --replace to give it a new password and identity."},
