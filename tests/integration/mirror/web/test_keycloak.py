@@ -112,7 +112,7 @@ def test_the_path_of_a_group_decides_and_the_log_shows_it(site):
 
 def test_an_unverified_address_and_somebody_without_groups_are_refused(site):
     assert "not an address that the provider has verified" in site.log_in(UNVERIFIED)
-    assert "has no groups in the claim 'groups'" in site.log_in("finn")
+    assert "the provider sent no claim 'groups'" in site.log_in("finn")
 
 
 def test_realm_roles_decide_once_they_are_added_to_the_id_token(site):
@@ -120,7 +120,7 @@ def test_realm_roles_decide_once_they_are_added_to_the_id_token(site):
     claim = 'groups_claim = "realm_access.roles"\n'
     site.file.write_text(claim + recipe.replace('"/plant"', '"inspector"'))
     try:
-        assert "has no groups in the claim 'realm_access.roles'" in site.log_in(WITH_ROLE)
+        assert "sent no claim 'realm_access.roles'" in site.log_in(WITH_ROLE)
         scopes = site.keycloak.admin("GET", "/maker/client-scopes")
         (scope,) = (each for each in scopes if each["name"] == "roles")
         (mapper,) = (each for each in scope["protocolMappers"] if each["name"] == "realm roles")

@@ -279,7 +279,8 @@ def test_somebody_whose_groups_are_withheld_does_not_get_what_all_others_get(
     rewrite(served, provider, 'group = "guests"', 'domain = "utility.example"')
     withheld = {"groups": None, "_claim_names": {"groups": "src1"}}
     assert "too many groups" in browser.refusal(browser.sign_on(**withheld))
-    browser.sign_on(groups=None)
+    assert "sent no claim 'groups'" in browser.refusal(browser.sign_on(groups=None))
+    browser.sign_on(groups=[])
     assert browser.who() == ["sso:ana@utility.example", "utility/guest", False]
 
 
@@ -317,7 +318,7 @@ def test_groups_whose_scope_was_not_granted_are_unknown(
 ):
     described = {"authorization_endpoint": provider.issuer + path, "scopes_supported": ["groups"]}
     provider.answers |= {DISCOVERY: described, "/token": granted}
-    rewrite(served, provider, "label", f"{scopes}\nlabel")
+    rewrite(served, provider, "label", f"{scopes}\ngroups_required = false\nlabel")
     refusal = browser.refusal(browser.sign_on(groups=None))
     assert ("'groups' was not granted" if is_refused else "fits no mapping") in refusal
 

@@ -26,7 +26,9 @@ FILE = {
 
 def outcome(token: dict[str, Any], userinfo: dict[str, Any] | None = None, **settings: Any) -> str:
     """Returns the identity, or the reason for the refusal."""
-    file = Configuration.model_validate({k: v for k, v in (FILE | settings).items() if v})
+    file = Configuration.model_validate(
+        {k: v for k, v in (FILE | settings).items() if v is not None}
+    )
     sources = [token, userinfo or {}] if needs_userinfo(file, token) else [token]
     try:
         return file.grant(person_of(file, sources), Taken((), ())).identity
@@ -69,7 +71,8 @@ def test_each_recipe_of_the_manual_admits_its_providers_people(section, token, u
     ],
 )
 def test_the_first_word_about_that_very_address_verifies_it_or_not(token, userinfo, is_verified):
-    assert ("maker/wide" if is_verified else "has verified") in outcome(token, userinfo)
+    result = outcome(token, userinfo, mapping=[WIDE])
+    assert ("maker/wide" if is_verified else "has verified") in result
 
 
 def test_an_address_of_which_nothing_is_said_is_refused_with_the_claims_to_add():
@@ -88,7 +91,12 @@ def test_an_address_of_which_nothing_is_said_is_refused_with_the_claims_to_add()
         ({"groups": ["staff", {"name": "contractors"}]}, {}, "no list of names"),
         ({"access": ["contractors"]}, {"groups_claim": "access.roles"}, "no object"),
         ({"access": {"app": "contractors"}}, {"groups_claim": "access.app.roles"}, "no object"),
-        ({}, {"groups_required": True}, "groups_required"),
+        ({}, {}, "sent no claim 'groups'"),
+        ({"groups": None}, {}, "sent no claim 'groups'"),
+        ({"groups": ""}, {}, "sent no claim 'groups'"),
+        ({"groups": ["contractors"]}, {"groups_claim": "group"}, "sent no claim 'group'"),
+        ({"access": {}}, {"groups_claim": "access.roles"}, "sent no claim 'access.roles'"),
+        (POINTER, {"groups_required": False}, "withheld"),
     ],
 )
 def test_unknown_groups_do_not_count_as_none(claims, settings, reason):
@@ -150,7 +158,13 @@ def test_groups_with_commas_and_spellings_that_are_mapped_keep_working():
     assert outcome(BEN | {"groups": ["former contractors", "/a/contractors"]}) == "maker/wide"
     own = {"group": "Contractors", "identity": "maker/own"}
     assert outcome(BEN | {"groups": ["Contractors"]}, mapping=[NARROW, own, WIDE]) == "maker/own"
-    assert outcome(BEN | {"access": {}}, groups_claim="access.roles") == "maker/wide"
+
+
+def test_a_missing_claim_means_no_group_only_with_the_setting_that_the_refusal_names():
+    assert "set groups_required = false" in outcome(BEN)
+    assert outcome(BEN, groups_required=False) == "maker/wide"
+    nested = {"groups_claim": "access.roles", "groups_required": False}
+    assert outcome(BEN | {"access": {}}, **nested) == "maker/wide"
 
 
 def test_withheld_groups_stop_nobody_whom_they_cannot_affect():
@@ -159,7 +173,7 @@ def test_withheld_groups_stop_nobody_whom_they_cannot_affect():
     assert outcome(BEN | POINTER, mapping=[NARROW | {"domain": "b.example"}, WIDE]) == "maker/wide"
     assert outcome(BEN | POINTER, {"groups": ["contractors"]}) == "maker/narrow"
     assert outcome(BEN | POINTER | {"roles": ["staff"]}, groups_claim="roles") == "maker/wide"
-    assert outcome(BEN | {"groups": []}, groups_required=True) == "maker/wide"
+    assert outcome(BEN | {"groups": []}) == "maker/wide"
 
 
 @pytest.mark.parametrize(
@@ -178,9 +192,8 @@ def test_a_claim_may_be_nested_and_have_dots_in_its_name(claim, claims):
 
 
 def test_a_name_may_be_nested():
-    assert (
-        outcome({"user": {"login": "ben@maker.example"}}, name_claim="user.login") == "maker/wide"
-    )
+    claims = {"user": {"login": "ben@maker.example"}, "groups": []}
+    assert outcome(claims, name_claim="user.login") == "maker/wide"
     assert "no usable claim" in outcome({"user": "login"}, name_claim="user.login")
 
 
@@ -207,7 +220,6 @@ def test_the_log_has_the_groups_that_came_or_else_the_names_of_the_claims(caplog
     some, none, many = caplog.records
     assert some.message.endswith("came with these groups in 'groups': 'contractors', 'a\\nb'")
     assert none.message.endswith("but with the claims 'email', 'email_verified', 'roles'")
-    assert none.levelno == logging.WARNING
     assert many.message.endswith("(10,000 in all)")
     assert len(many.message) < LOGGED_LENGTH_MAX + 100
 

@@ -119,7 +119,9 @@ def _is_withheld(source: Claims, claim: str) -> bool:
 
 
 def _groups_in(source: Claims, claim: str) -> Any:
-    return None if _is_withheld(source, claim) else _claim(source, claim)
+    """Returns the claim with the groups; None if it is missing, withheld or an empty text."""
+    content = _claim(source, claim)
+    return None if content == "" or _is_withheld(source, claim) else content
 
 
 def _groups(
@@ -141,8 +143,11 @@ def _groups(
     if lacks_scope:
         return None, "the scope 'groups' was not granted; see scopes, and the provider's client"
     if configuration.groups_required:
-        return None, f"the claim {claim!a} is missing, and groups_required is set"
-    return None, ""  # providers leave the claim out for somebody who is in no group
+        return None, (
+            f"the provider sent no claim {claim!a} (if it leaves that out only for people in no"
+            " group, set groups_required = false)"
+        )
+    return None, ""
 
 
 def _log_groups(
@@ -153,8 +158,7 @@ def _log_groups(
 ) -> None:
     claim, mapped = configuration.groups_claim, {each.group for each in configuration.mapping}
     if groups is None:
-        level = logging.WARNING if configuration.uses_groups else logging.INFO
-        logger.log(level, "%a came without groups in %a, %s", name, claim, _claim_names(sources))
+        logger.info("%a came without groups in %a, %s", name, claim, _claim_names(sources))
     else:
         ordered = sorted(groups, key=lambda group: (group not in mapped, group))
         logger.info("%a came with these groups in %a: %s", name, claim, _listed(ordered))

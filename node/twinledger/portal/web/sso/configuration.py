@@ -190,7 +190,7 @@ class Configuration(Section):
     name_claim: _Text = "email"
     name_claim_is_unique_and_stable: StrictBool = False
     groups_claim: _Text = "groups"
-    groups_required: StrictBool = False
+    groups_required: StrictBool = True
     hosted_domains: tuple[_Domain, ...] = ()
     scopes: tuple[Annotated[str, Field(pattern=r"^[!-~]+$")], ...] = ("email", "profile")
     mapping: tuple[Mapping, ...] = Field(default=(), max_length=MAPPINGS_MAX)
