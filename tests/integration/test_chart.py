@@ -42,6 +42,7 @@ url = "{}"
 secret_file = "erp.secret"
 identity = "utility/admin"
 events = ["updates"]
+after = 0
 """
 
 

@@ -115,7 +115,7 @@ async def _start(stack: AsyncExitStack, devnet: Devnet, url: str) -> tuple[Load,
     ledger = await stack.enter_async_context(client)
     await create_twins(ledger)
     devnet.mirror.folder.mkdir(mode=0o700)
-    write_webhooks(devnet.mirror.folder / "webhooks.toml", {"url": url})
+    write_webhooks(devnet.mirror.folder / "webhooks.toml", {"url": url, "after": 0})
     devnet.mirror.start(layout)
     port = stack.enter_context(broker(mosquitto() or "mosquitto", folder))
     key = layout.key_file(f"{layout.default_member}/{DEFAULT_IDENTITY}")

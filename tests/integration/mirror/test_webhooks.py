@@ -98,7 +98,7 @@ def test_after_kills_and_a_rebuild_under_load_every_event_was_delivered_in_order
 
     is_loading, versions = True, {}
     with running_devnet(tmp_path / "D") as net, Receiving() as receiver:
-        file = write_webhooks(tmp_path / "hooks.toml", {"url": receiver.url})
+        file = write_webhooks(tmp_path / "hooks.toml", {"url": receiver.url, "after": 0})
         options = ("--webhooks", file, "--access-log", tmp_path / "access.jsonl")
         with MirrorRun(net.layout, tmp_path / "mirror", *options) as mirror:
             until(lambda: mirror.metric('mirror_webhook_lag_blocks{webhook="erp"}') == 0, "a start")

@@ -21,11 +21,13 @@ def _context(tls):
 class Mailbox:
     """It refuses recipients named `nobody`, and everything while it has an `answer`.
 
+    It puts off the addresses in `deferred`.
     With a certificate and its key, it wants STARTTLS and the login `mirror`.
     """
 
     def __init__(self, tls=None):
         self.mails, self.answer, self._sessions = [], None, []
+        self.deferred = set()
         self._loop = asyncio.new_event_loop()
         self._options = {"hostname": "localhost", "loop": self._loop}
         if tls:
@@ -66,6 +68,8 @@ class Mailbox:
     async def handle_RCPT(self, _server, _session, envelope, address, _options):  # noqa: N802
         if address.startswith("nobody"):
             return "550 sesame knows no such user"
+        if address in self.deferred:
+            return "451 4.3.0 Try again later"
         envelope.rcpt_tos.append(address)
         return "250 OK"
 

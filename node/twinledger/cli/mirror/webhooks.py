@@ -104,8 +104,12 @@ def discard(name: str, numbers: Sequence[int], every: bool, folder: Path) -> Non
 @click.argument("name")
 @_folder_options
 def resume(name: str, folder: Path) -> None:
-    """Lets the webhook NAME go on where 410 Gone has stopped it."""
-    is_stopped = _cursor(folder, name).gone is not None
+    """Lets the webhook NAME go on where 410 Gone or a lost right has stopped it.
+
+    It then passes the events so far that its identity may no longer read.
+    """
+    cursor = _cursor(folder, name)
+    is_stopped = cursor.gone is not None or cursor.held_height is not None
     text = f"The webhook {name} is not stopped."
     if is_stopped:
         orders.give(folder / CURSORS_FOLDER, name, Order(Action.RESUME))
@@ -141,9 +145,8 @@ async def _try(hook: Hook, url: str) -> Failure | None:
     name = hook.entry.name
     if hook.entry.form is Form.MESSAGE:
         sentence = f"This is a test of the webhook {name}, and no alarm."
-        return (await notes.send(hook, Note.of("Test from twinledger", sentence, f"{url}/alarms")))[
-            0
-        ]
+        note = Note.of("Test from twinledger", sentence, f"{url}/alarms")
+        return (await notes.send(hook, note, hook.recipients)).failure
     now_us = platform.now_us()
     message = message_of(f"{name} test {now_us}", "webhook.test", now_us, 0, {"webhook": name})
     async with aclosing(Receiver(hook)) as receiver:

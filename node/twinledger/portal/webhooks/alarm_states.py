@@ -3,6 +3,8 @@
 A row has only its newest state, with the sequence of its last opening and that of its last change.
 Each of the two is one `Change`, so no opening is missed however the alarm goes on.
 
+A webhook for `alarms` gets only the openings, as `alarm.raised`. The chain tells it of closings.
+
 Rows also get new sequences when a mirror first looks at history, or is rebuilt. So until a mark
 `is_settled`, the heights and times in a row decide whether it is news.
 """
@@ -11,6 +13,7 @@ import hmac
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import or_, select
@@ -24,7 +27,7 @@ from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Verdict
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.view import Budget, View
-from twinledger.portal.webhooks import events
+from twinledger.portal.webhooks import events, lost_rights
 from twinledger.portal.webhooks.cursors import SetAside, StoredCursor
 from twinledger.portal.webhooks.lost_rights import Loss
 from twinledger.portal.webhooks.settings import Hook
@@ -34,6 +37,7 @@ CHANGES_EXAMINED = 200
 """Those of one store that one query looks at."""
 _NEAR_US: Final = 10 * SECOND_US
 """A store that is further behind the newest block may still be busy with history."""
+_RAISED: Final = "alarm.raised"
 _ROWS: Final = episode_schema.alarms.c
 
 
@@ -50,12 +54,18 @@ class Turn(StrEnum):
 
 
 class Change(NamedTuple):
-    """One turn of an alarm, and the marks after it."""
+    """One turn of an alarm, and the marks after it.
+
+    Attributes:
+        loss: Why it must not be sent, although the identity could read it at `height`.
+    """
 
     turn: Turn
     row: Alarm
     is_private: bool
     marks: tuple[Mark, ...]
+    height: int = 0
+    loss: Loss | None = None
 
 
 class Changes(NamedTuple):
@@ -69,26 +79,29 @@ class Changes(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StateEvent:
-    """A change as JSON."""
+    """A change as JSON. In place of the message it may have the reason why that is not sent."""
 
-    message: events.Message
+    message: events.Message | Loss
     type: str
     twin: str
     alarm_id: str | None
 
 
-def resumed_marks(view: View, cursor: StoredCursor) -> tuple[Mark, ...]:
-    """Returns the marks with which a run begins. The cursor must have a position."""
-    if not cursor.marks:
-        height = cursor.position.whole_height if cursor.position else view.height
-        time_us = chain.block(view, height).time_us
-        time_us = max(time_us, cursor.added_at_us) if cursor.after is None else time_us
-        return (Mark(0, height, height, time_us),) * 2
+def first_marks(view: View, cursor: StoredCursor) -> tuple[Mark, ...]:
+    """Returns the marks of a webhook that has a position, and has not yet followed alarms."""
+    height = cursor.position.whole_height if cursor.position else view.height
+    time_us = chain.block(view, height).time_us
+    time_us = max(time_us, cursor.added_at_us) if cursor.after is None else time_us
+    return (Mark(0, height, height, time_us),) * 2
+
+
+def resumed_marks(view: View, marks: tuple[Mark, ...]) -> tuple[Mark, ...]:
+    """Returns the marks with which a run goes on after those that an earlier one has stored."""
     with opened_stores(view) as stores:
-        kept = {it.is_private for it in stores if _has_row(it, cursor.marks[it.is_private])}
+        kept = {it.is_private for it in stores if _has_row(it, marks[it.is_private])}
     return tuple(
         it if bool(index) in kept else replace(it, sequence=0, is_settled=False)
-        for index, it in enumerate(cursor.marks)
+        for index, it in enumerate(marks)
     )
 
 
@@ -109,7 +122,7 @@ def newest_marks(view: View, marks: tuple[Mark, ...]) -> tuple[Mark, ...]:
 
 
 def changes_after(view: View, hook: Hook, marks: tuple[Mark, ...], *, caught_up: bool) -> Changes:
-    """Returns the next changes that a webhook asks for and may read."""
+    """Returns the next changes that a webhook asks for, and may read or could have read."""
     with opened_stores(view) as stores:
         # The rights on a row that is ahead of the view are not known yet.
         ready = [it for it in stores if it.head.height <= view.newest_height]
@@ -124,11 +137,13 @@ def changes_after(view: View, hook: Hook, marks: tuple[Mark, ...], *, caught_up:
             now[is_private] = replace(now[is_private], sequence=sequence)
             if turn is Turn.CHANGED and not is_opening and row.opened_sequence in sequences:
                 continue  # its opening has just brought the same state
-            # Without figures it would tell nothing but the time at which a private episode ended.
-            is_blank = turn is Turn.CHANGED and is_private and not hook.entry.private_values
-            is_wanted = not is_blank and hook.is_for([row.twin_id])
-            if turn and is_wanted and _may_read(view, row, store):
-                items.append(Change(turn, row, is_private, tuple(now)))
+            if turn is None or not _is_wanted(hook, turn, row, is_private=is_private):
+                continue
+            change = Change(turn, row, is_private, tuple(now))
+            if _may_read(view, row, store):
+                items.append(change)
+            elif lost := _as_lost(view, change, store, marks[is_private]):
+                items.append(lost)
         if len(page) == CHANGES_EXAMINED:
             complete = False
             continue
@@ -139,6 +154,35 @@ def changes_after(view: View, hook: Hook, marks: tuple[Mark, ...], *, caught_up:
             time_us = max(mark.time_us, head.time_us)
             now[is_private] = replace(mark, height=head.height, time_us=time_us, is_settled=True)
     return Changes(items, tuple(now), complete, view.height)
+
+
+def _is_wanted(hook: Hook, turn: Turn, row: Alarm, *, is_private: bool) -> bool:
+    if not hook.is_for([row.twin_id]):
+        return False
+    if not hook.has_states:
+        was_closed_at_once = turn is Turn.CLOSED and not row.opened_sequence
+        return (turn in (Turn.OPENED, Turn.RETURNED) or was_closed_at_once) and not is_void(row)
+    # Without figures it would tell nothing but the time at which a private episode ended.
+    is_blank = turn is Turn.CHANGED and is_private and not hook.entry.private_values
+    return not is_blank
+
+
+def is_void(row: Alarm) -> bool:
+    """Returns whether an alarm was taken back, or has become a part of another."""
+    is_dismissed = row.verdict == Verdict.UNFOUNDED and row.state != AlarmState.OPEN
+    return is_dismissed or row.state == AlarmState.MERGED
+
+
+def _as_lost(view: View, change: Change, store: Store, mark: Mark) -> Change | None:
+    """Returns an unreadable change with its loss; None if the identity never could read it."""
+    row = change.row
+    heights = [mark.read_height, row.height]
+    if change.turn is not Turn.OPENED:
+        heights += row.last_height, row.corrected_height, _closed_height(view, row)
+    height = min(max(heights), view.height)
+    may_read = partial(_may_read, row=row, store=store)
+    loss = lost_rights.of_alarm(view, row.twin_id, height, may_read)
+    return change._replace(height=height, loss=loss) if loss else None
 
 
 def _rows(store: Store, *conditions: Any, order: Any = _ROWS.sequence) -> list[Alarm]:
@@ -206,17 +250,20 @@ def events_after(
     return changes, [_event(view, hook, cursor.salt, it) for it in changes.items]
 
 
-def event_again(view: View, hook: Hook, cursor: StoredCursor, entry: SetAside) -> StateEvent | Loss:
+def event_again(
+    view: View, hook: Hook, cursor: StoredCursor, entry: SetAside
+) -> events.Message | Loss:
     """Returns an event that was set aside, with the alarm as it is now; or why it is not sent."""
-    if not (hook.has_states and hook.is_for([entry.twin or ""])):
+    is_opening = entry.type == _RAISED
+    turn = Turn.OPENED if is_opening else Turn((entry.type or "").partition(".")[2])
+    is_asked_for = hook.has_alarms if is_opening else hook.has_states
+    if not (is_asked_for and hook.is_for([entry.twin or ""])):
         return Loss.UNWANTED
-    turn = Turn((entry.type or "").partition(".")[2])
     for row, store in [*_of_twin(view, entry.twin)]:
         is_same = entry.alarm_id in (row.alarm_id, _masked(row, cursor.salt))
         if is_same and _may_read(view, row, store):
-            return _event(
-                view, hook, cursor.salt, Change(turn, row, store.is_private, cursor.marks)
-            )
+            change = Change(turn, row, store.is_private, cursor.marks)
+            return _event(view, hook, cursor.salt, change).message
     return Loss.UNREADABLE
 
 
@@ -235,12 +282,20 @@ def _masked(row: Alarm, salt: str) -> str:
 
 
 def _event(view: View, hook: Hook, salt: str, change: Change) -> StateEvent:
-    turn, row, is_private, _ = change
-    alarm = alarm_of(view, hook, row, is_private=is_private)
-    if is_private and not hook.entry.private_values:
-        alarm = replace(alarm, alarm_id=_masked(row, salt))
-    sequence = row.opened_sequence if turn in (Turn.OPENED, Turn.RETURNED) else row.sequence
-    name, event_type = f"{hook.entry.name} {alarm.alarm_id} {sequence}", f"alarm_state.{turn}"
-    time_us = block_time_us(view, view.height)
+    turn, row = change.turn, change.row
+    is_masked = change.is_private and not hook.entry.private_values
+    alarm_id = _masked(row, salt) if is_masked else row.alarm_id
+    if hook.has_states:
+        event_type = f"alarm_state.{turn}"
+        is_opening = turn in (Turn.OPENED, Turn.RETURNED)
+        occasion = str(row.opened_sequence if is_opening else row.sequence)
+    else:  # a rebuild changes the sequences, and a receiver must know the repeat all the same
+        event_type = _RAISED
+        has_returned = row.state == AlarmState.OPEN and row.closed_version is not None
+        occasion = f"raised after {row.closed_version}" if has_returned else "raised"
+    if change.loss:
+        return StateEvent(change.loss, event_type, row.twin_id, alarm_id)
+    alarm = replace(alarm_of(view, hook, row, is_private=change.is_private), alarm_id=alarm_id)
+    name, time_us = f"{hook.entry.name} {alarm_id} {occasion}", block_time_us(view, view.height)
     message = events.message_of(name, event_type, time_us, view.height, alarm)
-    return StateEvent(message, event_type, row.twin_id, alarm.alarm_id)
+    return StateEvent(message, event_type, row.twin_id, alarm_id)

@@ -3,6 +3,7 @@
 import hashlib
 import logging
 import secrets
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -16,7 +17,7 @@ from twinledger.portal.webhooks.cursors import SetAside, StoredCursor
 from twinledger.portal.webhooks.events import Delivery
 from twinledger.portal.webhooks.lost_rights import Loss
 from twinledger.portal.webhooks.settings import Hook
-from twinledger.portal.webhooks.spans import Debt, Early, Mark, Position, Selection, Span
+from twinledger.portal.webhooks.spans import Debt, Deferral, Early, Mark, Position, Selection, Span
 
 _logger = logging.getLogger("twinledger.mirror.webhooks.book")
 
@@ -29,33 +30,47 @@ class Book:
         problem: Why the disk refuses. Delivery goes on then, and a restart repeats more.
     """
 
-    def __init__(self, folder: Path, hook: Hook, chain_id: bytes, added_at_us: int) -> None:
-        """Loads the cursor, or makes one. Raises CONFIG_INVALID."""
+    def __init__(self, folder: Path, hook: Hook, chain_id: bytes, added_at_us: int | None) -> None:
+        """Loads the cursor. It makes one only from `after`, or for a webhook that is surely new.
+
+        Raises:
+            LedgerError: CONFIG_INVALID.
+        """
         entry = hook.entry
         self._name, self._path = entry.name, folder / f"{entry.name}.json"
         self._address = hashlib.sha256(hook.url.encode()).hexdigest()
         self._selection = Selection.of(hook)
-        self._has_states = hook.has_states
+        self._hook = hook
         self._saved: tuple[object, ...] = ()
         self._saved_early: tuple[Early, ...] = ()
         self._has_unsaved_entry = False
         self.problem: str | None = None
-        self.cursor = self._resume(StoredCursor(chain_id.hex(), entry.after, added_at_us, None))
+        stored = cursors.load(self._path)
+        if stored is None and entry.after is None and added_at_us is None:
+            message = (
+                f"It has no position in {self._path}, and would skip events. Set `after` to the"
+                " last block whose events its receiver has, or to the present height if it is new."
+            )
+            raise LedgerError(Code.CONFIG_INVALID, message=message)
+        new = StoredCursor(chain_id.hex(), entry.after, added_at_us or 0, None)
+        self.cursor = self._resume(stored, new)
         self.save()
 
-    def _resume(self, new: StoredCursor) -> StoredCursor:
+    def _resume(self, stored: StoredCursor | None, new: StoredCursor) -> StoredCursor:
         """Returns the stored cursor. A new `after` moves it, and a new address lifts a stop."""
-        stored, after = cursors.load(self._path), new.after
+        after = new.after
         moves = after is not None and (stored is None or stored.after != after)
         if stored is not None and stored.chain_id != new.chain_id and not moves:
-            detail = f"{self._path} is of another ledger; delete it to begin anew"
+            detail = f"{self._path} is of another ledger; set a new `after` to begin anew"
             raise LedgerError(Code.CONFIG_INVALID, detail)
         cursor = new if stored is None or stored.chain_id != new.chain_id else stored
         gone = cursor.gone if cursor.gone == self._address else None
-        marks = cursor.marks if self._has_states and not moves else ()
-        cursor = replace(cursor, after=after, gone=gone, marks=marks)
+        marks = cursor.marks if self._hook.has_alarms else ()
+        deferrals = cursor.deferrals if self._hook.recipients else ()
+        cursor = replace(cursor, after=after, gone=gone, marks=marks, deferrals=deferrals)
         if after is None or not moves:
             return cursor
+        cursor = replace(cursor, marks=(), deferrals=(), skips_through=-1)
         if cursor.position is not None:
             before = cursor.position.whole_height
             _logger.warning("webhook %s moves from block %d to %d", self._name, before, after)
@@ -83,6 +98,39 @@ class Book:
         self.cursor = replace(
             self.cursor, marks=marks, salt=self.cursor.salt or secrets.token_hex(16)
         )
+
+    def defer(self, deferrals: Iterable[Deferral]) -> None:
+        """Replaces the recipients that have a position of their own."""
+        self.cursor = replace(self.cursor, deferrals=tuple(deferrals))
+
+    def check_loss(self, loss: Loss | None, height: int, newest_height: int) -> None:
+        """Raises ACCESS_DENIED if the webhook must stop before an event that has a loss.
+
+        A sale stops nothing: it is the member's own act, and the receiver is told of it.
+        """
+        entry = self._hook.entry
+        is_allowed = entry.skip_unreadable or height <= self.cursor.skips_through
+        if is_allowed or loss not in (Loss.UNREADABLE, Loss.UNCERTAIN):
+            return
+        self.cursor = replace(self.cursor, held_height=newest_height)
+        self.save()
+        cause = f"{entry.identity} may no longer read. Grant the right again"
+        if loss is Loss.UNCERTAIN:
+            cause = f"{entry.identity} perhaps could read then. Wait for the replay of that block"
+        message = (
+            f"It has stopped before an event of block {height} that {cause}, or go on without"
+            f" such events: run {self._resume_command}."
+        )
+        raise LedgerError(Code.ACCESS_DENIED, message=message)
+
+    def note_going_on(self) -> None:
+        """Notes that no lost right holds the webhook."""
+        if self.cursor.held_height is not None:
+            self.cursor = replace(self.cursor, held_height=None)
+
+    @property
+    def _resume_command(self) -> str:
+        return Step.RESUME_WEBHOOK.inline(webhook=self._name, folder=self._path.parent.parent)
 
     def note_offer(self, later: Delivery) -> None:
         """Notes that the receiver may get an event before its turn."""
@@ -149,7 +197,7 @@ class Book:
         """Stops the webhook until it is resumed, or gets another address."""
         self.cursor = replace(self.cursor, gone=self._address)
         self.save()
-        resume = Step.RESUME_WEBHOOK.inline(webhook=self._name, folder=self._path.parent.parent)
+        resume = self._resume_command
         _logger.warning("webhook %s stops for 410 Gone; to go on, run %s", self._name, resume)
 
     def follow_orders(self) -> bool:

@@ -13,12 +13,23 @@ from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.webhooks.orders import Action, Order
-from twinledger.portal.webhooks.spans import Early, Gap, Mark, Position, Selection, Span, Split
+from twinledger.portal.webhooks.settings import Kind
+from twinledger.portal.webhooks.spans import (
+    Deferral,
+    Early,
+    Gap,
+    Mark,
+    Position,
+    Selection,
+    Span,
+    Split,
+)
 
 CURSORS_FOLDER: Final = "webhooks"
 """The folder of these files, in the mirror's folder."""
-FORMAT: Final = 2
-"""Format 1 has only the fields up to `position`, and is read with the defaults of the others."""
+FORMAT: Final = 3
+"""Format 1 has only the fields up to `position`, and format 2 those up to `salt`. They are read
+with the defaults of the others, and `_migrated`."""
 ENTRIES_MAX = 1_000
 """With so many entries, the last one grows to cover whatever else its settings set aside."""
 _NEAR: Final = 100
@@ -84,8 +95,11 @@ class StoredCursor:
         early: As in `Span`.
         entries_made: The number of the newest entry.
         gone: The hash of the address that has answered 410.
-        marks: Those of the public and the private alarms; none unless it gets their states.
+        marks: Those of the public and the private alarms; none unless it gets alarms.
         salt: It masks the ids of private alarms.
+        held_height: The mirror's height while it stops before what it may no longer read.
+        skips_through: The operator has let it pass such events up to this block.
+        deferrals: The recipients of its mail that are not at `position` and `marks`.
     """
 
     chain_id: str
@@ -101,6 +115,9 @@ class StoredCursor:
     gone: str | None = None
     marks: tuple[Mark, ...] = ()
     salt: str = ""
+    held_height: int | None = None
+    skips_through: int = -1
+    deferrals: tuple[Deferral, ...] = ()
     format: int = FORMAT
 
     def entry(self, number: int | None) -> SetAside | None:
@@ -151,7 +168,8 @@ class StoredCursor:
         numbers = order.numbers
         match order.action:
             case Action.RESUME:
-                return replace(self, gone=None)
+                skips_through = max(self.skips_through, self.held_height or -1)
+                return replace(self, gone=None, held_height=None, skips_through=skips_through)
             case Action.RESEND:
                 entries = (
                     replace(it, is_due=True) if it.number in numbers else it
@@ -177,14 +195,24 @@ def load(path: Path) -> StoredCursor | None:
     if cursor is None or not 1 <= cursor.format <= FORMAT:
         detail = f"{path} is damaged or of a newer version; set `after` and delete the file"
         raise LedgerError(Code.CONFIG_INVALID, detail)
-    return cursor
+    return cursor if cursor.format == FORMAT else _migrated(cursor)
+
+
+def _migrated(cursor: StoredCursor) -> StoredCursor:
+    """In formats 1 and 2, `alarms` selects each event of a rule. Their entries still owe those."""
+    entries = []
+    for entry in cursor.set_aside:
+        span = entry.span
+        if span.debt and Kind.ALARMS in span.debt.selection.events:
+            events = tuple(dict.fromkeys([*span.debt.selection.events, Kind.ALARM_STATES]))
+            selection = replace(span.debt.selection, events=events)
+            span = replace(span, debt=replace(span.debt, selection=selection))
+        entries.append(replace(entry, span=span))
+    return replace(cursor, set_aside=tuple(entries), format=FORMAT)
 
 
 def save(path: Path, cursor: StoredCursor) -> None:
     """Replaces the file durably, or raises CONFIG_INVALID."""
-    # Release 1.1.0 reads format 1, and would overlook what only format 2 says.
-    has_more = cursor.set_aside or cursor.gone or cursor.early or cursor.marks
-    cursor = replace(cursor, format=FORMAT if has_more else 1)
     with errors_naming(path):
         path.parent.mkdir(mode=0o700, exist_ok=True)
         durable.replace(path, _ADAPTER.dump_json(cursor), sole_writer=True, private=True)

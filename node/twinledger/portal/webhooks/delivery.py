@@ -3,6 +3,7 @@
 The position never passes an event that is neither accepted nor set aside. It is stored every few
 seconds, so a kill repeats some events. A batch is dropped after a failure and when it is old: a
 webhook that waits holds no event, and one whose identity has lost a right sends nothing by it.
+It stops before the first event that it has lost, until the operator lets it set such events aside.
 
 A status such as 400 may be about one event, or come from a receiver that refuses everything. So the
 position stays, and each further try is followed by the offer of one later event, and by a pause.
@@ -40,6 +41,7 @@ _OFFERS_IN_TURN: Final = 4
 """After so many offers, every second one leaps ahead, so that no backlog holds up an alarm."""
 _IMPATIENT_S: Final = 60.0
 """For so long after an event was set aside, one refusal is enough."""
+_LIST_IS_FULL: Final = "its list of events that are set aside is full; resend or discard some"
 
 
 @dataclass(slots=True)
@@ -71,7 +73,7 @@ class _Doubt:
 class Courier(Runner):
     """A webhook that posts JSON."""
 
-    def __init__(self, hook: Hook, mirror: Surroundings, added_at_us: int) -> None:
+    def __init__(self, hook: Hook, mirror: Surroundings, added_at_us: int | None) -> None:
         super().__init__(hook, mirror, added_at_us)
         self._receiver: Receiver | None = None
         self._doubt = _Doubt()
@@ -91,7 +93,7 @@ class Courier(Runner):
     async def _deliver(self) -> float | None:
         try:
             has_more = await self._resend()
-            if self.hook.has_states and not self._book.cursor.gone:
+            if self.hook.has_alarms and not self._book.cursor.gone:
                 if pause_s := await self._send_states():
                     return pause_s
                 has_more = has_more or pause_s is not None
@@ -111,7 +113,12 @@ class Courier(Runner):
         changes, events = await self._ask(partial(query, caught_up=caught_up), has_lake=True)
         read_s = self._mirror.clock_s()
         for change, event in zip(changes.items, events, strict=True):
-            if failure := await self._post_message(event.message, changes.height):
+            if isinstance(event.message, Loss):
+                book.check_loss(event.message, change.height, changes.height)
+                if not book.set_aside_state(event, event.message, change.height):
+                    self._note_problem(_LIST_IS_FULL)
+                    return SAVE_S
+            elif failure := await self._post_message(event.message, changes.height):
                 self._state_refusals += failure.is_refusal
                 is_stuck = failure.is_refusal and self._state_refusals >= REFUSALS_MIN
                 if not (is_stuck and book.set_aside_state(event, failure.reason, changes.height)):
@@ -128,6 +135,8 @@ class Courier(Runner):
         batch, count = await self._read(self._book.span(None), self._limit), 0
         self._first_height = self._first_height or batch.height
         for count, delivery in enumerate(self._while_fresh(batch), 1):
+            loss = delivery.gap.loss if delivery.gap else delivery.loss
+            self._book.check_loss(loss, delivery.position.height, batch.height)
             if failure := await self._settle(None, delivery, batch):
                 self._limit = count
                 return await self._after_failure(delivery, failure)
@@ -305,10 +314,10 @@ class Courier(Runner):
     async def _resend_state(self, entry: SetAside) -> Failure | None:
         book = self._book
         query = partial(alarm_states.event_again, hook=self.hook, cursor=book.cursor, entry=entry)
-        event = await self._ask(query, has_lake=True)
-        if isinstance(event, Loss):
-            book.keep({entry.number}, event)
-        elif failure := await self._post_message(event.message, entry.through.height):
+        message = await self._ask(query, has_lake=True)
+        if isinstance(message, Loss):
+            book.keep({entry.number}, message)
+        elif failure := await self._post_message(message, entry.through.height):
             return failure
         else:
             book.change(entry.number, position=entry.through)

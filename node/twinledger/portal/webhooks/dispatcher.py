@@ -41,7 +41,11 @@ class Dispatcher:
             LedgerError: CONFIG_INVALID or MISSING_EXTRA.
         """
         self._file, self._is_optional = file or folder / WEBHOOKS_FILE, file is None
-        self._last_read: dict[str, Hook] | str = self._read()
+        hooks = self._read()
+        self._last_read: dict[str, Hook] | str = hooks
+        self._known_names = set(hooks)
+        """Only a webhook that is added while the mirror runs is new. Any other may have run before,
+        and have lost its position."""
         self._started_us = mirror.now_us()
         self._mirror = Surroundings(
             *(mirror.database, mirror.follower.chain_id, lambda: mirror.follower.progress),
@@ -119,7 +123,9 @@ class Dispatcher:
         for name, hook in hooks.items():
             if name not in self._running:
                 runner = Messenger if hook.entry.form is Form.MESSAGE else Courier
-                courier = runner(hook, self._mirror, self._added_at_us())
+                added_at_us = None if name in self._known_names else self._added_at_us()
+                self._known_names.add(name)
+                courier = runner(hook, self._mirror, added_at_us)
                 self._running[name] = courier, asyncio.create_task(courier.run())
 
     def _added_at_us(self) -> int:

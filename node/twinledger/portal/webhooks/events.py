@@ -168,7 +168,7 @@ def batch_of(view: View, hook: Hook, span: Span, limit: int, *, caught_up: bool)
     Raises:
         LedgerError: CURSOR_CUT_OFF, PRUNED or HEIGHT_NOT_REACHED.
     """
-    if span.through is None and _is_only_plain(hook):
+    if span.through is None and hook.has_alarms and not hook.has_firings:
         span = replace(span, through=plain_alarms.decided_through(view, span.position))
     position, through = span.position, span.through or Position(view.height)
     for each in (position, through):
@@ -210,7 +210,7 @@ def _as_it_was(hook: Hook, debt: Debt | None) -> Hook:
 def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event], Cursor]:
     """Returns the events of the next transactions, and the last of those."""
     cursor, wanted = span.position.cursor, hook.entry.events
-    kinds = None if Kind.UPDATES in wanted else _ALARM_KINDS * _has_alarms(hook)
+    kinds = None if Kind.UPDATES in wanted else _ALARM_KINDS * hook.has_alarms
     last = view.scalar(_after(cursor).offset(TRANSACTIONS_EXAMINED).limit(1)) or view.height
     height = min(view.height, last, span.through.height if span.through else last)
     horizon = lost_rights.horizon(replace(view, height=height), cursor, kinds)
@@ -270,7 +270,7 @@ def _of_updates(
             for each in _in_pieces(Position(height, index, 0), own, span):
                 is_whole = Cursor(height, index) not in incomplete
                 yield each if is_whole else replace(each, variant=f"{each.variant} incomplete")
-        for update in own if _has_alarms(hook) else ():
+        for update in own if hook.has_alarms else ():
             position = Position(height, index, update.operation_index + 1)
             alarm = partial(_Event, position, subject=_subject(update), twins=[update.twin_id])
             if update.kind == "raise_event":
@@ -324,25 +324,16 @@ def _updates(updates: list[TwinUpdate], _view: View) -> Any:
     return {"cursor": updates[0].cursor, "updates": updates}
 
 
-def _has_alarms(hook: Hook) -> bool:
-    return Kind.ALARMS in hook.entry.events or hook.has_states
-
-
-def _is_only_plain(hook: Hook) -> bool:
-    """Returns whether it gets only those alarms from the chain that have no state."""
-    return hook.has_states and Kind.ALARMS not in hook.entry.events
-
-
 def _raised(hook: Hook, update: TwinUpdate, view: View) -> Any:
-    if _is_only_plain(hook) and not plain_alarms.is_plain(view, update.twin_id, update.version):
-        return None
+    if not (hook.has_firings or plain_alarms.is_plain(view, update.twin_id, update.version)):
+        return None  # `alarm_states` tells of the alarm of which it is a part
     return alarms.get(view, update.twin_id, update.version)
 
 
 def _closed(hook: Hook, update: TwinUpdate, view: View) -> Any:
     closing = update.operation.close_alarm
     key = update.twin_id, closing.name, update.version
-    if _is_only_plain(hook) and not plain_alarms.closes_any(view, *key):
+    if Kind.ALARMS not in hook.entry.events and not plain_alarms.closes_any(view, *key):
         return None
     return {
         "twin": update.twin_id,
@@ -479,7 +470,7 @@ def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
 def _is_asked_for(hook: Hook, event: _Event, data: Any) -> bool:
     """Returns whether the present settings select all of an event."""
     kind = KINDS.get(_kind(event.type))
-    if not (_has_alarms(hook) if kind is Kind.ALARMS else kind in (None, *hook.entry.events)):
+    if not (hook.has_alarms if kind is Kind.ALARMS else kind in (None, *hook.entry.events)):
         return False
     if kind is Kind.APPROVALS:
         return hook.is_for(lost_rights.with_parts(data.twins, data.operations))

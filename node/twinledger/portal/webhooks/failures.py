@@ -20,6 +20,22 @@ class Failure:
     is_refusal: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """What became of a message to people.
+
+    Attributes:
+        is_delivered: Whether anybody has got it.
+        deferred: The recipients of a mail who have neither got it nor were refused for good.
+        refused_with: The reply by which a mail server has refused a recipient for good, if any.
+    """
+
+    failure: Failure | None
+    is_delivered: bool
+    deferred: tuple[str, ...] = ()
+    refused_with: int | None = None
+
+
 def cause_of(error: BaseException) -> str:
     """Returns the operating system's or TLS's own words for a failure, or else its kind."""
     cause: BaseException | None = error

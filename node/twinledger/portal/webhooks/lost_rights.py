@@ -6,10 +6,10 @@ past, because nothing that their rights depend on has changed since.
 
 import time
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import groupby
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from sqlalchemy import Select, func, or_, select, tuple_
 
@@ -18,6 +18,7 @@ from twinledger.consortium.identities import find_identity, identity_key
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_KEYS, RowState, covered_ranges
 from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.paging import sql_position
@@ -143,6 +144,22 @@ def of_approval(
         if then is not None and earlier is not None and then.reads_approval(earlier):
             return _certain(view, earlier.twins, height)
     return Loss.UNCERTAIN if entitled.has_other_heights else None
+
+
+def of_alarm(
+    view: View, twin_id: str, height: int, may_read: Callable[[View], bool]
+) -> Loss | None:
+    """Returns whether the reader could read after a block what it may not read now."""
+    state = _state_after(view, height)
+    if state is None:
+        return Loss.UNCERTAIN
+    then = _rights(view, Entitled(view.reader.identity), state, height)
+    if then is None:
+        return None
+    rights = cast("Visibility[StoredState]", then)  # both states offer just `get` and `scan`
+    # The results that a view remembers depend on its rights, so this one begins without any.
+    earlier = view.once((of_alarm, height), lambda: replace(view, visibility=rights, _results={}))
+    return _certain(view, [twin_id], height) if may_read(earlier) else None
 
 
 def with_parts(twin_ids: Sequence[str], operations: Iterable[Operation]) -> list[str]:

@@ -2,10 +2,14 @@
 
 It gathers from the stored position each time, so it holds nothing while it waits, and the rights
 are those of the moment of sending. After a failure, the next message also has what came since.
+
+A mail server may take a message for some recipients and put it off for others. Those keep the
+position from before it, as a `Deferral`, and are served from there in the same way. They rejoin
+the others when nothing is left to tell either group.
 """
 
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 from urllib.parse import urlencode
@@ -13,14 +17,16 @@ from urllib.parse import urlencode
 from twinledger.ledger.untrusted import first_few
 from twinledger.mirror.alarms import descriptions
 from twinledger.mirror.alarms.answers import RaisedAlarm
-from twinledger.mirror.episodes.alarm_rows import AlarmState, Verdict
+from twinledger.mirror.episodes.alarm_rows import AlarmState
 from twinledger.mirror.reading.view import View
 from twinledger.portal.webhooks import alarm_states, events, notes, plain_alarms
 from twinledger.portal.webhooks.alarm_states import Change, Turn
+from twinledger.portal.webhooks.failures import Outcome
+from twinledger.portal.webhooks.lost_rights import Loss
 from twinledger.portal.webhooks.notes import Note
-from twinledger.portal.webhooks.runner import Runner, Surroundings
+from twinledger.portal.webhooks.runner import Runner, Surroundings, backoff_s
 from twinledger.portal.webhooks.settings import Hook
-from twinledger.portal.webhooks.spans import Mark, Position, Span
+from twinledger.portal.webhooks.spans import Deferral, Mark, Position, Span
 from twinledger.proofs.wording.phrases import plural
 
 QUIET_S: Final = 3.0
@@ -48,6 +54,8 @@ class _Digest:
         raised: The alarms that have opened or returned, by name.
         first: The first of those, or of the ones that are taken back.
         is_cut: Whether there were too many to count.
+        losses: The alarms that the identity may no longer read, each with its block.
+        height: The mirror's height when it was gathered.
     """
 
     position: Position
@@ -57,6 +65,8 @@ class _Digest:
     twins: dict[str, None] = field(default_factory=dict)
     first: tuple[Turn, RaisedAlarm] | None = None
     is_cut: bool = False
+    losses: list[tuple[Loss, int]] = field(default_factory=list)
+    height: int = 0
 
     @property
     def count(self) -> int:
@@ -73,52 +83,128 @@ class _Digest:
 class Messenger(Runner):
     """A webhook that sends messages."""
 
-    def __init__(self, hook: Hook, mirror: Surroundings, added_at_us: int) -> None:
+    def __init__(self, hook: Hook, mirror: Surroundings, added_at_us: int | None) -> None:
         super().__init__(hook, mirror, added_at_us)
         self._counted, self._gathering_since_s = 0, 0.0
         self._rest_s, self._resting_until_s = REST_S_MIN, 0.0
-        self._is_partly_refused = False
+        self._refusal: str | None = None
+        """Why some recipients have missed the latest message for good."""
+        self._delay: str | None = None
+        """Why others still wait for a message."""
+        self._retry_at_s, self._retries = 0.0, 0
 
     async def _deliver(self) -> float | None:
+        is_due = self._mirror.clock_s() >= self._retry_at_s
+        informed = await self._serve_deferred() if is_due else []
+        pause_s = await self._serve_others(informed)
+        wait_s = self._retry_at_s - self._mirror.clock_s()
+        if pause_s and self._book.cursor.deferrals:
+            return min(pause_s, wait_s) if wait_s > 0 else min(pause_s, QUIET_S)
+        return pause_s
+
+    async def _serve_others(self, informed: list[Deferral]) -> float | None:
+        """Serves those who are not deferred. The `informed` have just had nothing left to hear."""
         if (rest_s := self._resting_until_s - self._mirror.clock_s()) > 0:
             return rest_s
-        digest, is_whole = await self._gather()
+        book, cursor = self._book, self._book.cursor
+        deferred = {each for deferral in cursor.deferrals for each in deferral.recipients}
+        recipients = tuple(each for each in self.hook.recipients if each not in deferred)
+        position = book.span(None).position
+        digest, is_whole = await self._gather(position, cursor.marks)
         now_s, counted, self._counted = self._mirror.clock_s(), self._counted, digest.count
-        if not digest.count:
+        if not digest.count or (self.hook.recipients and not recipients):
             self._rest_s = REST_S_MIN
+            if is_whole and not digest.count:
+                joining = [each for each in informed if _has_reached(each, position, cursor.marks)]
+                book.defer(each for each in cursor.deferrals if each not in joining)
             self._pass(digest)
             return None if is_whole else 0
         self._gathering_since_s = self._gathering_since_s if counted else now_s
         if digest.count > counted and now_s - self._gathering_since_s < GATHER_S_MAX:
             return QUIET_S
-        failure, is_told = await notes.send(self.hook, _note(digest, self._mirror.url))
-        self._count(None if is_told else failure, digest.position.height)
-        if failure and not is_told:
-            return self._note_failure(failure)
-        # Another try would reach the other recipients again.
-        self._counted, self._is_partly_refused = 0, failure is not None
-        if failure:
-            self._note_problem(f"{self.hook.host} {failure.reason}; only the others got a message")
+        self._refusal = None
+        outcome = await self._send(digest, recipients)
+        if outcome.failure and not outcome.is_delivered:
+            return self._note_failure(outcome.failure)
+        if outcome.deferred:
+            book.defer([*cursor.deferrals, Deferral(outcome.deferred, position, cursor.marks)])
+            self._retry_at_s = max(self._retry_at_s, self._mirror.clock_s() + backoff_s(1, 0))
+        self._note_outcome(outcome)
+        self._counted = 0
         self._pass(digest)
         self._save()
         self._resting_until_s = self._mirror.clock_s() + self._rest_s
         self._rest_s = min(2 * self._rest_s, REST_S_MAX)
         return 0
 
+    async def _serve_deferred(self) -> list[Deferral]:
+        """Tries each deferral once, and returns those that had nothing left to hear."""
+        book, informed = self._book, list[Deferral]()
+        outcomes: list[Outcome] = []
+        for deferral in book.cursor.deferrals:
+            recipients = tuple(each for each in deferral.recipients if each in self.hook.recipients)
+            digest, is_whole = await self._gather(deferral.position, deferral.marks)
+            waiting: tuple[str, ...] = ()
+            is_news = bool(digest.count and recipients)
+            if is_news:
+                outcomes.append(outcome := await self._send(digest, recipients))
+                waiting = outcome.deferred
+            served = tuple(each for each in recipients if each not in waiting)
+            moved = Deferral(served, digest.position, digest.marks)
+            others = [each for each in book.cursor.deferrals if each is not deferral]
+            successors = replace(deferral, recipients=waiting), moved
+            book.defer([*others, *(each for each in successors if each.recipients)])
+            if is_news:
+                self._save()
+            elif is_whole:
+                informed.append(moved)
+        self._plan_retry(outcomes)
+        return informed
+
+    def _plan_retry(self, outcomes: list[Outcome]) -> None:
+        self._delay = None
+        for outcome in outcomes:
+            self._note_outcome(outcome)
+        self._retries = self._retries + 1 if self._delay else 0
+        if outcomes:
+            pause_s = backoff_s(self._retries + 1, 0) if self._delay else REST_S_MIN
+            if any(each.is_delivered for each in outcomes):
+                pause_s = max(pause_s, REST_S_MIN)
+            self._retry_at_s = self._mirror.clock_s() + pause_s
+            self._report_recipients()
+
+    async def _send(self, digest: _Digest, recipients: tuple[str, ...]) -> Outcome:
+        outcome = await notes.send(self.hook, _note(digest, self._mirror.url), recipients)
+        self._count(None if outcome.is_delivered else outcome.failure, digest.position.height)
+        return outcome
+
+    def _note_outcome(self, outcome: Outcome) -> None:
+        host = self.hook.host
+        if outcome.failure and outcome.deferred:
+            self._delay = f"{host} {outcome.failure.reason}; those who lack a message get it later"
+        if code := outcome.refused_with:
+            self._refusal = f"{host} refused a recipient with {code}; only the others got a message"
+
+    def _report_recipients(self) -> None:
+        if problem := self._delay or self._refusal:
+            self._note_problem(problem)
+        else:
+            self._note_success()
+
     def _pass(self, digest: _Digest) -> None:
         self._book.change(None, position=digest.position)
         self._book.move_marks(digest.marks)
-        if not self._is_partly_refused:
-            self._note_success()
+        self._report_recipients()
 
-    async def _gather(self) -> tuple[_Digest, bool]:
+    async def _gather(self, position: Position, marks: tuple[Mark, ...]) -> tuple[_Digest, bool]:
         """Returns what is new, and whether that is all. It ends early if a page has nothing."""
-        book, progress = self._book, self._mirror.progress()
-        digest = _Digest(book.span(None).position, book.cursor.marks)
-        states = partial(_add_states, self.hook, digest, book.cursor.marks, progress.caught_up)
+        digest, progress = _Digest(position, marks), self._mirror.progress()
+        states = partial(_add_states, self.hook, digest, marks, progress.caught_up)
         plain = partial(_add_plain, self.hook, digest, progress.lag == 0)
         while True:
             is_whole = await self._ask(states, has_lake=True) & await self._ask(plain)
+            while digest.losses:
+                self._book.check_loss(*digest.losses.pop(0), digest.height)
             if is_whole or not digest.count:
                 return digest, is_whole
             if digest.count >= ALARMS_MAX:
@@ -127,11 +213,19 @@ class Messenger(Runner):
                 return digest, False
 
 
+def _has_reached(deferral: Deferral, position: Position, marks: tuple[Mark, ...]) -> bool:
+    pairs = zip(deferral.marks, marks, strict=True)
+    return deferral.position >= position and all(own.sequence >= it.sequence for own, it in pairs)
+
+
 def _add_states(
     hook: Hook, digest: _Digest, stored: tuple[Mark, ...], caught_up: bool, view: View
 ) -> bool:
     changes = alarm_states.changes_after(view, hook, digest.marks, caught_up=caught_up)
     for it in (it for it in changes.items if _is_for_people(it, stored[it.is_private])):
+        if it.loss:
+            digest.losses.append((it.loss, it.height))
+            continue
         digest.add(it.turn, it.row.twin_id, it.row.name)
         if digest.first is None:
             alarm = alarm_states.alarm_of(view, hook, it.row, is_private=it.is_private)
@@ -145,19 +239,19 @@ def _is_for_people(change: Change, stored: Mark) -> bool:
     row = change.row
     if change.turn is Turn.UNFOUNDED:
         return row.opened_sequence <= stored.sequence
-    is_dismissed = row.verdict == Verdict.UNFOUNDED and row.state != AlarmState.OPEN
-    is_void = is_dismissed or row.state == AlarmState.MERGED
-    return change.turn in _HEADINGS and not is_void
+    return change.turn in _HEADINGS and not alarm_states.is_void(row)
 
 
 def _add_plain(hook: Hook, digest: _Digest, caught_up: bool, view: View) -> bool:
     batch = events.batch_of(view, hook, Span(digest.position), _EVENTS_AT_ONCE, caught_up=caught_up)
     for it in batch.deliveries:
-        if it.subject["type"] == "alarm.raised":
+        if it.loss:
+            digest.losses.append((it.loss, it.position.height))
+        elif it.subject["type"] == "alarm.raised":
             alarm = descriptions.of_event(view.briefly(), it.subject["twin"], it.subject["version"])
             digest.add(Turn.OPENED, alarm.twin_id, alarm.name)
             digest.first = digest.first or (Turn.OPENED, alarm)
-    digest.position = batch.end
+    digest.position, digest.height = batch.end, batch.height
     return batch.complete
 
 

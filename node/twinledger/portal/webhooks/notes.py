@@ -6,9 +6,11 @@ import re
 from dataclasses import asdict, dataclass
 from typing import Final
 
+from pydantic import TypeAdapter
+
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror import children
-from twinledger.portal.webhooks.failures import Failure, cause_of
+from twinledger.portal.webhooks.failures import Failure, Outcome, cause_of
 from twinledger.portal.webhooks.settings import Hook
 
 DEADLINE_S = 60
@@ -16,6 +18,7 @@ DEADLINE_S = 60
 _LENGTH_MAX: Final = 900
 _MARKUP: Final = re.compile(r"\.(?=[^\W\d_]{2}|\d+\.\d)|:(?=//)|@|<|\]|=(?=\?)|\{(?=\{)")
 """The signs from which readers' programs make links, mentions, encoded words or dates."""
+_OUTCOME: Final = TypeAdapter(Outcome)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,10 +40,11 @@ def _inert(text: str) -> str:
     return _MARKUP.sub("\\g<0>\N{ZERO WIDTH NON-JOINER}", printable(text, _LENGTH_MAX))
 
 
-async def send(hook: Hook, note: Note) -> tuple[Failure | None, bool]:
-    """Returns what has failed, and whether anybody has got the message."""
+async def send(hook: Hook, note: Note, recipients: tuple[str, ...]) -> Outcome:
+    """Sends a message; if it is a mail, to these of the webhook's recipients."""
     order = {"url": hook.url, "proxy": hook.entry.proxy, "authority": hook.authority}
-    line = json.dumps(order | {"note": asdict(note), "seconds": DEADLINE_S + 1})
+    message = {"note": asdict(note), "recipients": recipients, "seconds": DEADLINE_S + 1}
+    line = json.dumps(order | message)
     arguments = ("-m", "twinledger.portal.webhooks.services")
     try:
         async with (
@@ -48,9 +52,9 @@ async def send(hook: Hook, note: Note) -> tuple[Failure | None, bool]:
             asyncio.timeout(DEADLINE_S),
         ):
             child.writer.write(f"{line}\n".encode())
-            failure, is_told = json.loads(await child.reader.readline())
+            return _OUTCOME.validate_json(await child.reader.readline())
     except TimeoutError:
-        return Failure(f"did not answer within {DEADLINE_S} s"), False
+        reason = f"did not answer within {DEADLINE_S} s"
     except (OSError, ValueError) as error:
-        return Failure(f"was not asked, since the sending process failed: {cause_of(error)}"), False
-    return failure and Failure(**failure), is_told
+        reason = f"was not asked, since the sending process failed: {cause_of(error)}"
+    return Outcome(Failure(reason), is_delivered=False, deferred=recipients)

@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
@@ -26,6 +26,7 @@ from twinledger.portal.webhooks import alarm_states
 from twinledger.portal.webhooks.book import Book
 from twinledger.portal.webhooks.failures import Failure
 from twinledger.portal.webhooks.settings import Hook
+from twinledger.portal.webhooks.spans import Mark
 
 BACKOFF_S_MIN: Final = 1.0
 BACKOFF_S_MAX: Final = 300.0
@@ -90,8 +91,11 @@ def backoff_s(failures: int, retry_after_s: float) -> float:
 class Runner(ABC):
     """One running webhook. Only `report` may be used by another thread."""
 
-    def __init__(self, hook: Hook, mirror: Surroundings, added_at_us: int) -> None:
-        """Without `after` and a stored cursor, it begins with the blocks after `added_at_us`."""
+    def __init__(self, hook: Hook, mirror: Surroundings, added_at_us: int | None) -> None:
+        """Without `after` and a stored cursor, it begins with the blocks after `added_at_us`.
+
+        That is None unless the webhook is known to be new. It then waits for an `after`.
+        """
         self.hook, self._mirror, self._added_at_us = hook, mirror, added_at_us
         self._name = hook.entry.name
         self._loaded: Book | None = None
@@ -160,16 +164,27 @@ class Runner(ABC):
             if not self._mirror.progress().caught_up:  # it may lack the block to begin at
                 return _POLL_S
             book.begin_after(await self._ask(partial(_height_at, time_us=book.cursor.added_at_us)))
-        if self.hook.has_states and not self._has_marks:
-            resume = partial(alarm_states.resumed_marks, cursor=book.cursor)
-            book.move_marks(await self._ask(resume, has_lake=True))
+        if self.hook.has_alarms and not self._has_marks:
+            await self._resume_marks()
             self._has_marks = True
         book.follow_orders()
         pause_s = SAVE_S if book.cursor.gone else await self._deliver()
+        book.note_going_on()
         if book.cursor.gone:
             self._note_problem("410 Gone has stopped it until it gets another url, or is resumed")
             return SAVE_S
         return pause_s
+
+    async def _resume_marks(self) -> None:
+        async def resumed(marks: tuple[Mark, ...]) -> tuple[Mark, ...]:
+            return await self._ask(partial(alarm_states.resumed_marks, marks=marks), has_lake=True)
+
+        book, cursor = self._book, self._book.cursor
+        if cursor.marks:
+            book.move_marks(await resumed(cursor.marks))
+        else:
+            book.move_marks(await self._ask(partial(alarm_states.first_marks, cursor=cursor)))
+        book.defer([replace(each, marks=await resumed(each.marks)) for each in cursor.deferrals])
 
     async def _pause(self, seconds: float | None) -> None:
         self._save_if_due()
@@ -184,7 +199,7 @@ class Runner(ABC):
             await self._mirror.sleep(seconds)
             return
         # It also looks without a new block, to notice a recovery or a revocation.
-        for _ in range(round((_ALARMS_S if self.hook.has_states else SAVE_S) / _POLL_S)):
+        for _ in range(round((_ALARMS_S if self.hook.has_alarms else SAVE_S) / _POLL_S)):
             await self._mirror.sleep(_POLL_S)
             if self._mirror.progress().height != self.report.height:
                 return

@@ -18,6 +18,7 @@ import ssl
 import sys
 import tempfile
 import warnings
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from functools import lru_cache
@@ -27,7 +28,7 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.children import socket_to_mirror
-from twinledger.portal.webhooks.failures import Failure, cause_of
+from twinledger.portal.webhooks.failures import Failure, Outcome, cause_of
 
 with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # it imports imghdr
     from apprise import AppriseAsset, NotifyFormat
@@ -43,6 +44,8 @@ _PLUGINS: Final[dict[Any, tuple[str, str]]] = {
 """The schemes of each, and the options that an address may have."""
 _TEMPLATES: Final = {NotifySlack: "slack.json", NotifyWorkflows: "teams.json"}
 _WAIT_S: Final = 15
+_PERMANENT: Final = range(500, 600)
+"""The replies of a mail server after which another try is useless (RFC 5321, section 4.2.1)."""
 _SILENT: Final = logging.CRITICAL + 1
 _HOW: Final = (
     "its address must be like mailtos://USER:PASSWORD@SERVER?from=ADDRESS&to=ADDRESS, with special"
@@ -55,11 +58,11 @@ _logger.setLevel(_SILENT)
 
 
 class Server(NamedTuple):
-    """The machine to which an address leads."""
+    """The machine to which an address leads, and the recipients if it is that of a mail."""
 
     name: str
     port: int | None
-    is_mail: bool = False
+    recipients: tuple[str, ...] = ()
     is_encrypted: bool = True
 
     @property
@@ -73,7 +76,9 @@ def server_of(url: str) -> Server:
     """Checks an address without any connection, or raises CONFIG_INVALID."""
     service = _service(url, {})
     if isinstance(service, NotifyEmail):
-        return Server(service.smtp_host, service.port, True, service.secure_mode != "insecure")
+        recipients = tuple(dict.fromkeys(address.lower() for _, address in service.targets))
+        is_encrypted = service.secure_mode != "insecure"
+        return Server(service.smtp_host, service.port, recipients, is_encrypted)
     if isinstance(service, NotifySlack):
         return Server("hooks.slack-gov.com" if service.mode != "hook" else "hooks.slack.com", None)
     return Server(service.host, service.port)
@@ -125,12 +130,17 @@ class _Witness(logging.Handler):
 
     def __init__(self) -> None:
         super().__init__()
-        self.failure, self.mails_sent = Failure("did not take the message"), 0
+        self.failure = Failure("did not take the message")
+        self.reached: set[str] = set()
+        self.refused: dict[str, int] = {}
 
     def emit(self, record: logging.LogRecord) -> None:
         error, text = sys.exception(), record.getMessage()
-        self.mails_sent += text.startswith("Sent Email")
+        if sent := re.fullmatch("Sent Email to (.+)", text):
+            self.reached.add(sent[1].lower())
         if isinstance(error, smtplib.SMTPRecipientsRefused):
+            replies = error.recipients.items()
+            self.refused |= {to.lower(): code for to, (code, _) in replies if code in _PERMANENT}
             self.failure = Failure(f"refused a recipient with {max(error.recipients.values())[0]}")
         elif isinstance(error, smtplib.SMTPResponseException):
             is_login = isinstance(error, smtplib.SMTPAuthenticationError)
@@ -144,9 +154,11 @@ class _Witness(logging.Handler):
             self.failure = Failure(f"answered {status[1]}{remark}", status=int(status[1]))
 
 
-def send(url: str, subject: str, sentence: str, link: str) -> tuple[Failure | None, bool]:
-    """Sends a message. Returns what has failed, and whether anybody has got it."""
+def send(url: str, recipients: Sequence[str], subject: str, sentence: str, link: str) -> Outcome:
+    """Sends a message. A mail goes only to those of its address who are among `recipients`."""
     service = _service(url, {"link": link, "preview": escape(subject, quote=False)})
+    if isinstance(service, NotifyEmail):
+        service.targets = [each for each in service.targets if each[1].lower() in recipients]
     body = f"{sentence}\n\n{link}\n" if isinstance(service, NotifyEmail) else sentence
     body = escape(body, quote=False) if isinstance(service, NotifySlack) else body
     _logger.setLevel(logging.DEBUG)
@@ -156,7 +168,12 @@ def send(url: str, subject: str, sentence: str, link: str) -> tuple[Failure | No
     finally:
         _logger.removeHandler(witness)
         _logger.setLevel(_SILENT)
-    return (None, True) if is_sent else (witness.failure, witness.mails_sent > 0)
+    if is_sent:
+        return Outcome(None, is_delivered=True)
+    settled = witness.reached | witness.refused.keys()
+    deferred = tuple(each for each in recipients if each not in settled)
+    refused_with = max(witness.refused.values(), default=None)
+    return Outcome(witness.failure, bool(witness.reached), deferred, refused_with)
 
 
 def _confine(proxy: str | None, authority: str | None, folder: Path) -> None:
@@ -179,10 +196,11 @@ def _main() -> None:
         with tempfile.TemporaryDirectory() as folder:
             try:
                 _confine(order["proxy"], order["authority"], Path(folder))
-                failure, is_told = send(order["url"], **order["note"])
+                outcome = send(order["url"], order["recipients"], **order["note"])
             except Exception as error:  # noqa: BLE001 - its words may repeat the address
-                failure, is_told = Failure(f"cannot be reached: {cause_of(error)}"), False
-        mirror.write(json.dumps([failure and asdict(failure), is_told]) + "\n")
+                failure = Failure(f"cannot be reached: {cause_of(error)}")
+                outcome = Outcome(failure, False, tuple(order["recipients"]))
+        mirror.write(json.dumps(asdict(outcome)) + "\n")
 
 
 if __name__ == "__main__":

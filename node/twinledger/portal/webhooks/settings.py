@@ -47,6 +47,9 @@ class Kind(StrEnum):
     ALARM_STATES = "alarm_states"
 
 
+_OF_ALARMS: Final = frozenset({Kind.ALARMS, Kind.ALARM_STATES})
+
+
 class Form(StrEnum):
     """What a webhook sends: events to a program, or sentences to people."""
 
@@ -101,6 +104,7 @@ class Entry(Section):
     proxy: _Url | None = Field(default=None, repr=False)
     allow_plain_http: bool = False
     private_values: bool = Field(default=False, strict=True)
+    skip_unreadable: bool = Field(default=False, strict=True)
 
     @field_validator("url")
     @classmethod
@@ -120,7 +124,7 @@ class Entry(Section):
     def _check_message(self) -> None:
         if [self.url, self.secret_file, self.secret_variable].count(None) != 2:  # noqa: PLR2004
             raise ValueError("give its address in just one of url, secret_file and secret_variable")
-        if not self.events or not {*self.events} <= {Kind.ALARMS, Kind.ALARM_STATES}:
+        if not self.events or not {*self.events} <= _OF_ALARMS:
             raise ValueError('a message tells only of alarms; write events = ["alarms"]')
 
     def _check_json(self) -> None:
@@ -130,8 +134,8 @@ class Entry(Section):
             raise ValueError(f"it needs either secret_file or secret_variable; {_HOW_TO_MAKE}")
         if not self.events:
             raise ValueError(f"events needs some of {', '.join(Kind)}")
-        if self.private_values and Kind.ALARM_STATES not in self.events:
-            raise ValueError("private_values needs alarm_states in events")
+        if self.private_values and _OF_ALARMS.isdisjoint(self.events):
+            raise ValueError("private_values needs alarms or alarm_states in events")
         hosts = (urlsplit(each).hostname or "" for each in (self.url, self.proxy) if each)
         is_local = all(map(is_loopback_name, hosts))
         if not (self.is_encrypted or is_local or self.allow_plain_http):
@@ -167,6 +171,7 @@ class Hook:
         prefix: Its prefix in the ledger's form.
         secrets: Each signs every request. There are two while one replaces the other.
         authority: The certificates that the receiver's must come from; None for the system's.
+        recipients: The addresses of a mail, in lowercase; none for any other receiver.
     """
 
     entry: Entry
@@ -176,11 +181,22 @@ class Hook:
     prefix: str
     secrets: tuple[bytes, ...] = field(repr=False)
     authority: str | None = field(repr=False)
+    recipients: tuple[str, ...] = field(default=(), repr=False)
+
+    @property
+    def has_alarms(self) -> bool:
+        """Whether it hears of every alarm that people see."""
+        return not _OF_ALARMS.isdisjoint(self.entry.events)
 
     @property
     def has_states(self) -> bool:
-        """Whether it gets alarms as people see them."""
+        """Whether it gets each change of an alarm, and not only its opening."""
         return Kind.ALARM_STATES in self.entry.events
+
+    @property
+    def has_firings(self) -> bool:
+        """Whether it also gets each event that a rule has raised as a part of an alarm."""
+        return _OF_ALARMS.issubset(self.entry.events)
 
     def is_for(self, twin_ids: Sequence[str]) -> bool:
         """Returns whether its filter lets an event about these twins pass."""
@@ -222,10 +238,10 @@ def _hook(
         raise LedgerError(Code.CONFIG_INVALID, detail)
     if entry.ca_file and not server.is_encrypted:
         raise LedgerError(Code.CONFIG_INVALID, "ca_file needs an address with mailtos://")
-    if entry.proxy and server.is_mail:
+    if entry.proxy and server.recipients:
         raise LedgerError(Code.CONFIG_INVALID, "mail cannot go through a proxy")
     entry = entry.model_copy(update={"events": (Kind.ALARM_STATES,)})
-    return Hook(entry, url, server.host, twin_ids, prefix, (), authority)
+    return Hook(entry, url, server.host, twin_ids, prefix, (), authority, server.recipients)
 
 
 def _authority(path: Path) -> str:

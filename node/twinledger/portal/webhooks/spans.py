@@ -66,6 +66,15 @@ class Mark:
 
 
 @dataclass(frozen=True, slots=True)
+class Deferral:
+    """Recipients for whom a mail server has put a message off, and how far they have come."""
+
+    recipients: tuple[str, ...]
+    position: Position
+    marks: tuple[Mark, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Split:
     """The size of the pieces of one transaction's updates, which a receiver has found too large."""
 

@@ -14,17 +14,19 @@ from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import WARM, Watched, at
 from tests.support.mirror.people import Mailbox
 from tests.support.mirror.receiving import Receiving, write_webhooks
+from tests.support.mirror.rig import restricted
 from twinledger.client import operations as op
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.episodes import roster
 from twinledger.mirror.following.progress import Phase, Progress
-from twinledger.portal.webhooks import alarm_states, messenger, notes, services
+from twinledger.portal.webhooks import alarm_states, cursors, messenger, notes, services
 from twinledger.portal.webhooks.delivery import Courier
 from twinledger.portal.webhooks.messenger import Messenger
 from twinledger.portal.webhooks.runner import Surroundings
 from twinledger.portal.webhooks.settings import read_hooks
+from twinledger.twins.access_rules import Effect
 
 pytestmark = pytest.mark.slow
 SPELL = [(0, 5.0), (5, 9.0), (10, 12.25), (20, 9.0), (25, 5.0)]
@@ -115,8 +117,8 @@ class Plant:
 
 @pytest.fixture(autouse=True)
 def _sending_in_this_process(monkeypatch):
-    async def send(hook, note):
-        return services.send(hook.url, **asdict(note))
+    async def send(hook, note, recipients):
+        return services.send(hook.url, recipients, **asdict(note))
 
     monkeypatch.setattr(notes, "send", send)
 
@@ -213,10 +215,139 @@ def test_a_rules_event_that_gets_no_state_is_told_after_a_wait(plant, monkeypatc
     assert plant.mailbox.subjects == ["Alarm on box: warm"]
 
 
-def test_the_released_kind_gets_no_state(plant):
+def test_a_webhook_for_alarms_hears_once_of_each_opening_and_closing(plant):
+    plant.start(events=["alarms"])
+    plant.box.send(SPELL[:-1])
+    assert plant.news()[0] == ["alarm.raised"]
+    plant.close()
+    assert plant.news()[0] == ["alarm.closed"]
+    plant.box.send([(30, 30.0)])
+    assert plant.news()[0] == ["alarm.raised"]
+    assert plant.events[0]["data"]["returned"]
+    plant.box.send([(40, 5.0)])
+    plant.box.run(op.raise_event("box", "door"))
+    assert plant.news()[0] == ["alarm.raised"]
+    assert plant.events[0]["data"]["name"] == "door"
+    assert len(plant.receiver.first_copies()) == 4
+
+
+def test_a_webhook_for_alarms_hears_of_a_missed_alarm_and_not_again_when_the_rule_fires(plant):
+    plant.start(events=["alarms"])
+    plant.box.send([(0, 9.0), (6, 9.0), (7, None), (8, 9.0), (14, 9.0), (15, None)])
+    assert plant.news()[0] == ["alarm.raised"]
+    assert plant.events[0]["data"]["verdict"] == "missed"
+    plant.box.send([(16, 9.0), (30, 9.0)])
+    assert plant.news()[0] == []
+    assert [row.firings for row in plant.box.alarms()] == [1]
+
+
+def test_a_webhook_for_alarms_hears_of_one_that_was_closed_before_the_mirror_checked_it(plant):
     plant.start(events=["alarms"])
     plant.box.send(SPELL)
-    assert plant.news() == (["alarm.raised"], ["Alarm on box: warm"])
+    plant.close()
+    assert plant.news()[0] == ["alarm.raised", "alarm.closed"]
+
+
+@pytest.mark.parametrize(
+    ("identity", "types"), [("utility/admin", ["alarm.raised"]), ("maker/admin", [])]
+)
+def test_a_webhook_for_alarms_hears_of_a_private_one_if_it_is_a_reader(ward, identity, types):
+    ward.start(events=["alarms"], identity=identity)
+    ward.box.send(SPELL)
+    assert ward.news()[0] == types
+    (row,), text = ward.box.alarms(), json.dumps(ward.events)
+    assert [it for it in ("12.25", row.alarm_id) if it in text] == []
+    assert ward.hooks["erp"].report.problem is None
+
+
+def test_an_alarm_that_comes_again_after_a_rebuild_has_the_same_id(plant):
+    plant.start(events=["alarms"])
+    plant.box.send(SPELL)
+    plant.news()
+    height = plant.box.alarms()[0].height
+    plant.stop()
+    plant.rebuild()
+    plant.box.settle(60)
+    plant.start(events=["alarms"], after=height - 1)
+    assert (len(plant.receiver.posted), len(plant.receiver.first_copies())) == (2, 1)
+
+
+def test_with_both_kinds_each_event_of_a_rule_comes_too(plant):
+    plant.start(events=["alarms", "alarm_states"])
+    plant.box.send(SPELL)
+    assert plant.news()[0] == ["opened", "alarm.raised"]
+
+
+def test_a_position_and_an_entry_of_format_2_go_on_for_alarms(plant):
+    file = plant.folder / "webhooks" / "erp.json"
+    plant.start(events=["alarms", "alarm_states"])
+    plant.receiver.decide = lambda it: 422 if it.event["data"].get("rule") else 204
+    plant.box.send(SPELL)
+    plant.box.run(op.raise_event("box", "door"))
+    plant.news()
+    plant.stop()
+    stored = json.loads(file.read_text())
+    (entry,) = [it for it in stored["set_aside"] if it["alarm_id"] is None]
+    entry["span"]["debt"]["selection"]["events"] = ["alarms"]
+    for key in ("held_height", "skips_through", "deferrals"):
+        del stored[key]
+    file.write_text(json.dumps(stored | {"set_aside": [entry], "marks": [], "format": 2}))
+    plant.receiver.decide = lambda _: 204
+    plant.warm_up(1)
+    answer("mirror", "webhook", "resend", "erp", "--dir", plant.folder)
+    plant.start(events=["alarms"])
+    assert plant.news()[0] == ["alarm.raised"] * 2
+    assert [it["data"]["twin"] for it in plant.events] == ["box", "box-0"]
+
+
+def lose_an_alarm(site):
+    """Has utility/erp lose its right to an alarm that its webhooks have yet to send."""
+    key = signer("utility/erp").key.public_key
+    site.box.run(op.admit_identity("utility/erp", key, Role.OPERATOR))
+    site.start(identity="utility/erp")
+    site.box.send(SPELL)
+    site.box.settle()
+    site.box.run(*restricted("box", "erp"))
+    assert site.news() == ([], [])
+    for hook in site.hooks.values():
+        assert "may no longer read" in hook.report.problem
+
+
+def restore_the_right(site):
+    site.box.run(op.delete_rule("box", "identity:utility/erp", effect=Effect.REVOKE))
+
+
+@pytest.mark.parametrize("fixture", ["plant", "ward"])
+def test_a_lost_right_stops_states_and_messages_until_it_returns(request, fixture):
+    lose_an_alarm(site := request.getfixturevalue(fixture))
+    restore_the_right(site)
+    assert site.news() == (["opened"], ["Alarm on box: warm"])
+    assert [it.report.problem for it in site.hooks.values()] == [None, None]
+
+
+def test_resuming_lists_a_lost_state_and_tells_the_receiver_nothing_of_it(ward):
+    lose_an_alarm(ward)
+    for name in ward.hooks:
+        answer("mirror", "webhook", "resume", name, "--dir", ward.folder)
+    assert ward.news() == ([], [])
+    assert [it.report.problem for it in ward.hooks.values()] == [None, None]
+    ward.stop()
+    (entry,) = answer("mirror", "webhook", "list", "--dir", ward.folder)
+    assert (entry["type"], entry["reason"]) == ("alarm_state.opened", "no longer readable")
+    restore_the_right(ward)
+    answer("mirror", "webhook", "resend", "erp", "--dir", ward.folder)
+    ward.start(identity="utility/erp")
+    assert ward.news() == (["opened"], [])
+
+
+def test_an_alarm_from_after_the_loss_of_a_right_stops_nothing(plant):
+    key = signer("utility/erp").key.public_key
+    plant.box.run(op.admit_identity("utility/erp", key, Role.OPERATOR))
+    plant.start(identity="utility/erp")
+    plant.box.run(*restricted("box", "erp"))
+    plant.box.send(SPELL)
+    assert plant.news() == ([], [])
+    assert [it.report.problem for it in plant.hooks.values()] == [None, None]
 
 
 def test_history_is_no_news_when_it_is_first_checked_or_checked_anew(plant):
@@ -273,6 +404,32 @@ def test_a_message_is_tried_again_but_not_for_one_refused_recipient(plant):
     assert plant.news()[1] == ["Alarm on box: warm"]
     problem = plant.hooks["ann"].report.problem
     assert problem.endswith("refused a recipient with 550; only the others got a message")
+
+
+def test_a_deferred_mail_goes_again_only_to_its_recipient_also_after_a_restart(plant):
+    def mails():
+        plant.news()
+        return [(it["To"].partition("@")[0], it["Subject"]) for it in plant.mails]
+
+    plant.mailbox.url += ",Night@example.com,nobody@example.com"
+    plant.mailbox.deferred.add("Night@example.com")
+    plant.start()
+    plant.box.send(SPELL)
+    assert mails() == [("ann", "Alarm on box: warm")]
+    assert "refused a recipient" in plant.hooks["ann"].report.problem
+    plant.box.run(op.raise_event("box", "door"))
+    assert mails() == [("ann", "Alarm on box: door")]
+    plant.stop()
+    plant.mailbox.deferred.clear()
+    plant.start()
+    assert mails() == [("Night", "2 new alarms on box")]
+    plant.clock_s += messenger.REST_S_MAX
+    assert mails() == []
+    plant.stop()
+    assert cursors.load(plant.folder / "webhooks" / "ann.json").deferrals == ()
+    plant.start()
+    plant.box.run(op.raise_event("box", "fire"))
+    assert mails() == [("ann", "Alarm on box: fire"), ("Night", "Alarm on box: fire")]
 
 
 def test_a_refused_state_is_set_aside_and_sent_again_as_it_is_then(plant):

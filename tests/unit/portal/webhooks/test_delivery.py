@@ -23,7 +23,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import history
-from twinledger.portal.webhooks import receiver
+from twinledger.portal.webhooks import cursors, receiver
 from twinledger.portal.webhooks.dispatcher import Dispatcher
 from twinledger.portal.webhooks.runner import backoff_s
 
@@ -252,7 +252,7 @@ def test_a_cursor_that_is_foreign_damaged_or_unwritable_is_reported(scene):
     assert scene.deliver(foreign := scene.courier(mirror={"chain_id": bytes(32)}))
     assert "erp.json is of another ledger" in foreign.report.problem
     stored = file.read_text()
-    for text in (stored[:20], json.dumps(json.loads(stored) | {"format": 3})):
+    for text in (stored[:20], json.dumps(json.loads(stored) | {"format": cursors.FORMAT + 1})):
         file.write_text(text)
         assert scene.deliver(damaged := scene.courier())
         assert "erp.json is damaged or of a newer version" in damaged.report.problem
@@ -264,12 +264,23 @@ def test_a_cursor_that_is_foreign_damaged_or_unwritable_is_reported(scene):
     assert scene.twins() == ["a"]
 
 
-def test_the_file_is_followed_and_a_hanging_receiver_delays_only_itself(scene, monkeypatch):
-    async def until(holds):
-        async with asyncio.timeout(WITHIN_S):
-            while not holds():  # noqa: ASYNC110 - other threads make it true
-                await asyncio.sleep(0.01)
+async def until(holds):
+    async with asyncio.timeout(WITHIN_S):
+        while not holds():  # noqa: ASYNC110 - other threads make it true
+            await asyncio.sleep(0.01)
 
+
+def mirror_of(scene):
+    class Following:
+        chain_id, lake = scene.chain.genesis.chain_id, None
+        progress = property(lambda _: scene.progress())
+
+    return SimpleNamespace(
+        database=scene.mirrored.database, follower=Following(), now_us=scene.now_us, member=""
+    )
+
+
+def test_the_file_is_followed_and_a_hanging_receiver_delays_only_itself(scene, monkeypatch):
     async def read_twice():
         await dispatcher.refresh()
         await dispatcher.refresh()
@@ -294,18 +305,34 @@ def test_the_file_is_followed_and_a_hanging_receiver_delays_only_itself(scene, m
         await until(lambda: len(hanging.posted) == 3)
         assert hanging.posted[1].id == hanging.posted[0].id
 
-    class Following:
-        chain_id, lake = scene.chain.genesis.chain_id, None
-        progress = property(lambda _: scene.progress())
-
     monkeypatch.setattr(receiver, "DEADLINE_S", 3600)
-    mirror = SimpleNamespace(
-        database=scene.mirrored.database, follower=Following(), now_us=scene.now_us, member=""
-    )
-    file, dispatcher = scene.folder / "webhooks.toml", Dispatcher(mirror, scene.folder, None, "")
+    file = scene.folder / "webhooks.toml"
+    dispatcher = Dispatcher(mirror_of(scene), scene.folder, None, "")
     with Receiving() as hanging:
         hanging.replies.append(lambda _: hanging.ended.wait())
         try:
             scene.runner.run(story(hanging))
         finally:
             scene.runner.run(dispatcher.close())
+
+
+def test_a_webhook_that_has_lost_its_position_stops_until_after_is_set(scene):
+    async def start_mirror_until(holds):
+        dispatcher = Dispatcher(mirror_of(scene), scene.folder, None, "")
+        try:
+            await dispatcher.refresh()
+            await until(lambda: holds(*dispatcher.reports))
+            return dispatcher.reports[0]
+        finally:
+            await dispatcher.close()
+
+    file, delivered_height = scene.folder / "webhooks.toml", scene.height
+    write_webhooks(file, {"url": scene.receiver.url})
+    scene.create("unsent")
+    report = scene.runner.run(start_mirror_until(lambda report: report.problem))
+    assert "has no position" in report.problem
+    assert "Set `after`" in report.problem
+    assert (scene.twins(), cursors.load(scene.folder / "webhooks" / "erp.json")) == ([], None)
+    write_webhooks(file, {"url": scene.receiver.url, "after": delivered_height})
+    scene.runner.run(start_mirror_until(lambda report: report.delivered))
+    assert scene.twins() == ["unsent"]

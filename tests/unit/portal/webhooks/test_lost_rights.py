@@ -21,9 +21,8 @@ METER = "identity:maker/meter"
 def erp(scene, **entry):
     scene.run(op.admit_identity("utility/erp", bytes(MAKER.key.public_key), Role.OPERATOR))
     scene.create("secret", "open")
-    return scene.courier(
-        identity="utility/erp", after=scene.height, **{"events": ["alarms"]} | entry
-    )
+    usual = {"events": ["alarms"], "skip_unreadable": True}
+    return scene.courier(identity="utility/erp", after=scene.height, **usual | entry)
 
 
 def names(scene):
@@ -33,6 +32,40 @@ def names(scene):
 def reasons(scene, courier):
     scene.stop(courier)
     return [(each["reason"], each["events"]) for each in scene.command("list")]
+
+
+def held(scene):
+    """Returns a webhook with the default settings that has stopped before the alarm `leak`."""
+    courier = erp(scene, skip_unreadable=None)
+    scene.run(op.raise_event("open", "first"))
+    scene.run(op.raise_event("open", "beside"), op.raise_event("secret", "leak"))
+    scene.run(*restricted("secret", "erp"), op.raise_event("open", "last"))
+    assert scene.insist(courier)
+    assert (names(scene), courier.report.set_aside) == (["first"], 0)
+    return courier
+
+
+def test_a_webhook_stops_before_a_lost_event_and_goes_on_in_order_when_the_right_returns(scene):
+    courier = held(scene)
+    assert "utility/erp may no longer read. Grant the right again" in courier.report.problem
+    assert "twinledger mirror webhook resume erp --dir" in courier.report.problem
+    scene.run(op.delete_rule("secret", "identity:utility/erp", effect=Effect.REVOKE))
+    assert scene.deliver(courier) is None
+    assert (names(scene), courier.report.problem) == (["first", "beside", "leak", "last"], None)
+    scene.stop(courier)
+    assert not scene.command("resume", "erp")["resumed"]
+
+
+def test_resuming_sets_aside_what_is_lost_so_far_and_a_later_loss_stops_it_again(scene):
+    courier = held(scene)
+    assert scene.command("resume", "erp")["resumed"]
+    assert scene.deliver(courier) is None
+    assert names(scene) == ["first", "beside", "events.skipped", "last"]
+    assert courier.report.set_aside == 1
+    scene.run(op.raise_event("open", "later"))
+    scene.run(*restricted("open", "erp"))
+    assert scene.insist(courier)
+    assert (len(names(scene)), courier.report.set_aside) == (4, 1)
 
 
 def test_one_notice_that_names_nothing_stands_for_them_and_they_can_be_sent_again(either):
@@ -86,7 +119,11 @@ def test_every_end_of_a_grant_is_noticed(either, end):
     either.create("other")
     clock = {"now_us": lambda: expires_us + 1} if "expiry" in end else {}
     courier = either.courier(
-        identity="maker/meter", events=["alarms"], after=either.height, mirror=clock
+        identity="maker/meter",
+        events=["alarms"],
+        after=either.height,
+        mirror=clock,
+        skip_unreadable=True,
     )
     either.run(op.raise_event("pump", "leak"))
     if end == "deletion":
@@ -218,7 +255,8 @@ def test_an_event_that_was_passed_over_is_listed_even_if_the_right_returns_at_on
     scene.stop(courier)
     scene.run(op.delete_rule("secret", "identity:utility/erp", effect=Effect.REVOKE))
     scene.receiver.decide = lambda _: 204
-    scene.deliver(courier := scene.courier(identity="utility/erp", events=["alarms"]))
+    courier = scene.courier(identity="utility/erp", events=["alarms"], skip_unreadable=True)
+    scene.deliver(courier)
     assert names(scene) == ["first", "last", "events.skipped"]
     assert resend(scene, courier) == (["secret", "open", "open"], [])
 

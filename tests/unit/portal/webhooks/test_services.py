@@ -15,6 +15,7 @@ from tests.support.mirror.receiving import Receiving, write_webhooks
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal import webhooks
 from twinledger.portal.webhooks import notes, services
+from twinledger.portal.webhooks.failures import Outcome
 from twinledger.portal.webhooks.notes import Note
 from twinledger.portal.webhooks.settings import read_hooks
 
@@ -34,7 +35,8 @@ def hook_of(folder, **entry):
 
 def sent(folder, **entry):
     """Returns why a message from a real process has failed, or None."""
-    failure, _ = asyncio.run(notes.send(hook_of(folder, **entry), NOTE))
+    hook = hook_of(folder, **entry)
+    failure = asyncio.run(notes.send(hook, NOTE, hook.recipients)).failure
     return failure and failure.reason
 
 
@@ -118,7 +120,7 @@ def test_a_users_text_makes_no_header_link_or_mention(tmp_path, monkeypatch):
     with Mailbox() as mailbox, Chat() as slack, Chat(tls) as teams:
         monkeypatch.setattr(services.NotifySlack, "webhook_url", f"http://{slack.host}")
         for url in (mailbox.url, "slack://T1/B1/c", f"workflows://{teams.host}/id/sesame"):
-            assert services.send(url, **note) == (None, True)
+            assert services.send(url, ["ann@example.com"], **note) == Outcome(None, True)
     (mail,), (to_slack,) = mailbox.mails, slack.posted[0][2]["attachments"]
     card = teams.posted[0][2]["attachments"][0]["content"]
     text, link = (each["text"] for each in to_slack["blocks"])
