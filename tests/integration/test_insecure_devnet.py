@@ -26,12 +26,23 @@ def layout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Layout]:
     Devnet(Layout.load(folder)).down()
 
 
-@pytest.mark.parametrize("command", ["up --detach", "status", "status --json"])
-def test_its_commands_warn_that_it_keeps_nothing_private(layout, command):
-    done = CliRunner().invoke(root, ["devnet", *command.split(), "--dir", str(layout.path)])
-    assert done.exit_code == 0, done.output
-    told = json.loads(done.stdout)["warnings"][0] if "--json" in command else done.stderr
-    assert "This devnet keeps nothing private" in told
+def test_it_refuses_every_private_write_before_anything_is_sent(layout, tmp_path):
+    readers, samples = ["member:utility"], {"pulse": [(1_735_732_800_000_000, 61)]}
+    (tmp_path / "day.csv").write_text("time,pulse\n2025-01-01T12:00Z,61\n")
+    with connect_sync(profile=layout.profile, identity=layout.identity()) as ledger:
+        height = ledger.twins.create("patient").height
+        for write in (
+            lambda: ledger.twins.create("other", set={"diagnosis": "flu"}, readers=readers),
+            lambda: ledger.twins.update("patient", set={"diagnosis": "flu"}, readers=readers),
+            lambda: ledger.content.attach("patient", b"scan", name="scan", readers=readers),
+            lambda: ledger.twins.record("patient", samples, readers=readers),
+            lambda: ledger.imports.load(tmp_path / "day.csv", twin="new", readers=readers),
+            lambda: ledger.models.make_private("Ward", readers),
+            lambda: ledger.submit(operations.bind_series("patient", ["pulse"], readers)),
+        ):
+            with refused(Code.PRIVACY_NEEDS_TLS):
+                write()
+        assert ledger.linearize() == height
 
 
 def test_it_works_and_says_that_it_is_insecure(layout):

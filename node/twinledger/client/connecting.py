@@ -5,7 +5,7 @@ import logging
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NoReturn
+from typing import Final, NoReturn
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Seconds
@@ -36,15 +36,9 @@ from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.consortium.members import Consortium
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile, TrustedNode
-from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
-
-if TYPE_CHECKING:
-    from twinledger.client.sending import trusted
-else:
-    trusted = deferred("twinledger.client.sending.trusted")
 
 _FIRST_HEAD_SECONDS: Final = 4.0
 """How long `connect` waits for a certified head (a node waits 3 s for one); reads wait longer."""
@@ -81,8 +75,7 @@ def connect(
             nearest node that answers.
         profile: The chain and the trusted nodes with their certificates, or the path of a profile
             file. A file is rewritten when a certified head commits to other nodes, and the newest
-            verified head is saved beside it, with `.head` appended to the name. A `.protocol` file
-            there notes who has told of protocol 3, also for a profile from `Profile.load`.
+            verified head is saved beside it, with `.head` appended to the name.
         identity: The identity that calls and signs. Without one, nodes answer no call.
         chain_id: The expected chain, 32 bytes or 64 hex digits. Default: the profile's.
         timeout_seconds: The default timeout of each call.
@@ -195,14 +188,13 @@ class _Connector:
             LedgerError: see `connect`.
         """
         session, deadline = self._session, Deadline(self._session.timeout_seconds)
-        if session.profile and session.profile.file:
-            session.keep_reporters_beside(session.profile.file, discovers=self._discover)
         await session.nodes.connect(deadline.remaining / 2, chosen=self._chosen)
         if session.profile is None or session.profile.insecure:
             response = await self._check_chain(deadline)
             self._begin(response.chain_id)
             if self._discover:
-                session.nodes.learn(map(Endpoint, session.owners))
+                nodes = Consortium.decode(response.record).nodes
+                session.nodes.learn(Endpoint(node.client_address) for _, node in nodes)
         else:
             self._begin(session.chain_id)
             # Run both concurrently, as each costs a round trip.
@@ -226,19 +218,24 @@ class _Connector:
                 raise LedgerError(Code.WRONG_CHAIN, detail)
             session.time.claim(*_time_of(response))
             if node.endpoint.certificate is None:
-                # Without TLS, an address is only as trustworthy as the node that reported it.
-                nodes = Consortium.decode(response.record).nodes
-                session.owners = {each.client_address: member for member, each in nodes}
-                if not session.profile and len({*session.owners.values()}) == 1:  # also by tunnels
-                    session.owners |= dict.fromkeys(session.nodes.addresses, nodes[0][0])
-            own = [*filter(session.is_own, session.nodes.endpoints)]
-            is_believed = node.endpoint in own or not own or node.endpoint.certificate is None
-            session.note_protocol(node.endpoint, response.protocol, is_believed=is_believed)
+                self._believe(response)
+            session.note_protocol(response.protocol)
+            if session.trusts(node.endpoint):
+                session.believe_protocol()
             if self._light.trust is None:
                 session.limits = Consortium.decode(response.record).limits
             return response
 
         return await session.ask(attempt, deadline.remaining)
+
+    def _believe(self, response: GetConsortiumResponse) -> None:
+        """Takes the word of a node without TLS, for which no certified head can vouch."""
+        session, nodes = self._session, Consortium.decode(response.record).nodes
+        members: dict[str, str] = {node.client_address: member for member, node in nodes}
+        if not session.profile and len(set(members.values())) == 1:  # also through a tunnel
+            members |= dict.fromkeys(session.nodes.addresses, nodes[0][0])
+        session.nodes.learn_members(members)
+        session.takes_private_writes = not response.refuses_private_writes
 
     async def _ask_for_time(self, deadline: Deadline) -> None:
         """Learns the ledger's time from several nodes, for when no certified head is available.
@@ -293,8 +290,6 @@ class _Connector:
             await asyncio.sleep(_REFRESH_SECONDS)
             try:
                 await session.nodes.return_to_original()
-                if session.needs_protocol and not session.has_protocol_3:
-                    await trusted.ask_protocol(session)  # so that no write waits for it
                 await self._refresh_head()
             except NotSigned as error:
                 _logger.warning("cannot ask for the newest head: %s", error.message)

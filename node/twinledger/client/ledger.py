@@ -119,7 +119,7 @@ class Ledger:
         if shared is None:
             sender = Sender(session)
             writer = Writer(session, reads, Planner(session, reads, sender), sender)
-            shared = writer, Opener(session, reads)
+            shared = writer, Opener(session)
         self._writer, self._opener = shared
         self._sender = self._writer.sender
 
@@ -673,7 +673,7 @@ def sender_of(ledger: Ledger) -> Sender:
 
 def transport_of(ledger: Ledger) -> "transport.SegmentTransport":
     """Returns a client's calls about segments and seals."""
-    return transport.SegmentTransport(session_of(ledger), writer_of(ledger).reads)
+    return transport.SegmentTransport(session_of(ledger))
 
 
 def session_of(ledger: Ledger) -> Session:

@@ -92,6 +92,7 @@ class Twins(TwinSeries):
             self._opener.private.check(twin_id, operation.create_twin.changes)
             return await self._writer.commit(operation, timeout_seconds)
         refuse_if_asking("it would hold a private value")
+        self._session.check_private_write()
         sources = staging.value_sources(operation.create_twin.changes, self._session.limits)
         stager = staging.Stager(self._writer, self._opener)
         subjects = await stager.readers(readers)

@@ -23,10 +23,10 @@ from twinledger.client.internal.writing import (
     Room,
     Run,
     check_not_ahead,
-    check_stream,
     checked_samples,
     is_violation,
     packed,
+    refused_series,
     stretches,
     times_of,
 )
@@ -112,12 +112,12 @@ class RowCourier(Courier):
         """Sets aside the samples that may be public by an oversight, and returns the other rows."""
         samples = by_subject(row for row in rows if row.kind == Kind.SAMPLE)
         public = {own[0][1:3]: own for own in samples.values()}
-        refused = await check_stream(self._writer.session, public, None, private)
+        refused = await refused_series(self._writer.session, public, None, private)
         for series, error in [*refused.items()][:DETAILED_MAX]:
             await self._set_aside(public[series], error)
         if rest := [row for series in [*refused][DETAILED_MAX:] for row in public[series]]:
-            detail = "a new, public series has nearly the name of a private one"
-            await self._set_aside(rest, LedgerError(Code.BAD_REQUEST, detail))
+            detail = "further series have a private name, or are new on twins with private data"
+            await self._set_aside(rest, LedgerError(Code.PROPERTY_IS_PRIVATE, detail))
         return [row for row in rows if row.kind != Kind.SAMPLE or row[1:3] not in refused]
 
     async def _send_group(self, ledger: Ledger, group: Group, *, unless_late: bool) -> None:

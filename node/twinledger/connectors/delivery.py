@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 from twinledger.client import Expired, Ledger, Rejected, SignedTransaction, WritePlan
-from twinledger.client.internal.connection import RETRYABLE, displayed_by
+from twinledger.client.internal.connection import RETRYABLE, redirected
 from twinledger.client.internal.writing import (
     Ending,
     Needs,
@@ -74,7 +74,7 @@ class Delivery(RowCourier):
             LedgerError: the ledger or the disk takes nothing now. It is safe to call again.
         """
         self._ledger, self._writer = ledger, writer_of(ledger)
-        with displayed_by(self._log_once):  # as an error, a warning would stop the readings
+        with redirected(self._log_once):  # as an error, a warning would stop the readings
             return await self._send_round(ledger, due_id)
 
     async def _send_round(self, ledger: Ledger, due_id: int) -> bool:

@@ -22,7 +22,6 @@ from twinledger.client.internal.writing import (
     consenting,
     from_message,
     to_message,
-    writer_of,
 )
 from twinledger.connectors.courier import LEDGER
 from twinledger.connectors.delivery import Delivery
@@ -329,7 +328,6 @@ class Outbox:
 
     async def _send(self) -> None:
         """Connects, and sends round after round. It connects anew after any failure."""
-        reporters = set[str]()
         while True:
             try:
                 async with connect(
@@ -338,10 +336,6 @@ class Outbox:
                     identity=self._identity,
                     timeout_seconds=_TIMEOUT_SECONDS,
                 ) as ledger:
-                    session = writer_of(ledger).session
-                    session.reporters.members |= reporters  # a full disk may have lost them
-                    reporters = session.reporters.members
-                    session.keep_reporters_beside(self._path)
                     while True:
                         await self._send_due(ledger)
                         await self._until_due()

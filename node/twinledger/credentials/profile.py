@@ -19,8 +19,9 @@ from twinledger.consortium.nodes import Node
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import owner_of
 
-_TOP: Final = frozenset({"chain_id", "first_node", "height", "insecure", "key", "nodes"})
+_TOP: Final = frozenset({"chain_id", "first_node", "height", "insecure", "key", "nodes", "trust"})
 _NODE: Final = frozenset({"id", "client_address", "peer_address", "certificates"})
 _CHAIN_ID_BYTES: Final = 32
 
@@ -65,6 +66,8 @@ class Profile:
         key: The signing key's file, if the profile names one.
         first_node: The id of the node that clients connect to first; empty for the nearest.
         file: The file from which it was loaded, if any.
+        trust: The other members whose nodes may see any value that a client writes, as its own
+            member's node may.
     """
 
     chain_id: bytes
@@ -74,6 +77,7 @@ class Profile:
     key: Path | None = None
     first_node: str = ""
     file: Path | None = field(default=None, compare=False, repr=False)
+    trust: tuple[str, ...] = ()
 
     @classmethod
     def load(cls, path: str | Path) -> "Profile":
@@ -98,6 +102,11 @@ class Profile:
         nodes = tuple(TrustedNode.of(record) for _, record in genesis.nodes)
         return cls(genesis.chain_id, nodes, insecure=insecure)
 
+    @property
+    def members(self) -> set[str]:
+        """The members that its nodes belong to."""
+        return {owner_of(node.node_id) for node in self.nodes}
+
     def save(self, path: str | Path) -> None:
         """Writes the profile, atomically replacing an existing file.
 
@@ -119,6 +128,8 @@ class Profile:
             top["key"] = self.key.as_posix()
         if self.first_node:
             top["first_node"] = self.first_node
+        if self.trust:
+            top["trust"] = list(self.trust)
         tables = [_lines(top)]
         for node in self.nodes:
             table: dict[str, object] = {
@@ -179,12 +190,22 @@ def _read(content: dict[str, Any], folder: Path) -> Profile:
     ids = [node.node_id for node in trusted]
     if first != "" and first not in ids:
         raise ValueError(f"first_node is {first!r}, not one of the ids {', '.join(ids)}")
-    return Profile(chain_id, trusted, height, insecure, folder / key if key else None, first)
+    key_file = folder / key if key else None
+    trust = _members(content.get("trust", []))
+    return Profile(chain_id, trusted, height, insecure, key_file, first, trust=trust)
+
+
+def _members(content: Any) -> tuple[str, ...]:
+    if not isinstance(content, list) or not all(isinstance(each, str) for each in content):
+        raise ValueError('trust must be a list of members, such as ["maker"]')
+    return tuple(content)
 
 
 def _node(content: Any, location: str, insecure: bool) -> TrustedNode:
     if not isinstance(content, dict):
         raise ValueError(f"{location} must be a table")  # noqa: TRY004 - a fault of the file
+    if misplaced := sorted(content.keys() & _TOP):
+        raise ValueError(f"{misplaced[0]} must stand above the first [[nodes]]")
     _only(content, _NODE, f"{location}.")
     texts = [content.get(key) for key in ("id", "client_address", "peer_address")]
     if not all(isinstance(text, str) and text for text in texts):

@@ -97,7 +97,8 @@ def create(
     )
     genesis = _genesis(path, name, nodes, protocol)
     write_new_file(genesis_path(path), genesis.raw)
-    settings = {**(settings or {}), "transport": {"insecure": insecure}}
+    settings = dict(settings or {})
+    settings["transport"] = {**settings.get("transport", {}), "insecure": insecure}
     for node in nodes:
         _make_node(path, node, genesis.raw, settings)
     profile = Profile.of_genesis(genesis, insecure=insecure)

@@ -287,6 +287,7 @@ class Components:
             notifier=self.notifier,
             replica=self.replica,
             reads=self.reads,
+            takes_private_writes=self._resources.configuration.transport.takes_private_writes,
         )
 
     def _build_proposer(self) -> Proposer:
@@ -375,6 +376,7 @@ class Components:
             reads=self.reads,
             clock=self.replica.clock,
             threads=ReaderThreads(self.threads.content),
+            takes_private_writes=resources.configuration.transport.takes_private_writes,
         )
 
     def _build_snapshot_taker(self) -> SnapshotTaker:

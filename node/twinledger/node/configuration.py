@@ -80,6 +80,13 @@ class TransportSection(Section):
 
     insecure: bool = False
     """Use plaintext and do not authenticate peers. Only for a devnet on one machine."""
+    private_without_tls: bool = False
+    """Take private writes although `insecure` keeps nothing private, as for a study of traffic."""
+
+    @property
+    def takes_private_writes(self) -> bool:
+        """Whether private values, files and series may be written."""
+        return self.private_without_tls or not self.insecure
 
 
 class PoolSection(Section):

@@ -281,7 +281,7 @@ def _client_services(resources: Resources, components: Components) -> list[Servi
             components.segments,
             SeriesReads(components.segments, components.readers),
         ),
-        ConsortiumService(chain, chain_id),
+        ConsortiumService(chain, chain_id, components.holdings.takes_private_writes),
         MirrorService(
             member=resources.member,
             chain=chain,

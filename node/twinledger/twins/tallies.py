@@ -26,7 +26,7 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName, TwinId, member_of
@@ -150,11 +150,6 @@ def _count_content(state: StateDraft, key: bytes, by: int, *, erased: bool) -> N
 def content_count(state: CountedState, twin_id: TwinId) -> int:
     """Returns how many private properties and files a twin has, erased ones included."""
     return state.tally(f"content/{twin_id}".encode())
-
-
-def twins_with_changed_content(keys: Iterable[bytes]) -> set[TwinId]:
-    """Returns the twins in which a path turned private or was erased, given the changed counts."""
-    return {TwinId(key.split(b"/")[1].decode()) for key in keys if key.startswith(b"present/")}
 
 
 def meets_content(state: CountedState, twin_id: TwinId, path: str, *, erased: bool) -> bool:

@@ -268,7 +268,7 @@ const (
 	ErrBadReaders Code = "BAD_READERS"
 	// ErrReaderLeft: The reader's member is not in the consortium any more.
 	ErrReaderLeft Code = "READER_LEFT"
-	// ErrPropertyIsPrivate: The property is private, and cannot be changed in public.
+	// ErrPropertyIsPrivate: The write could publish a private value.
 	ErrPropertyIsPrivate Code = "PROPERTY_IS_PRIVATE"
 	// ErrPropertyIsPublic: The property is public, and cannot be private as well.
 	ErrPropertyIsPublic Code = "PROPERTY_IS_PUBLIC"
@@ -290,6 +290,8 @@ const (
 	ErrContentMismatch Code = "CONTENT_MISMATCH"
 	// ErrContentUnavailable: No holder can deliver the private value or file now.
 	ErrContentUnavailable Code = "CONTENT_UNAVAILABLE"
+	// ErrPrivacyNeedsTLS: These nodes run without TLS, so they could keep nothing private.
+	ErrPrivacyNeedsTLS Code = "PRIVACY_NEEDS_TLS"
 	// ErrContentLost: No member of the consortium has the private value or file any more.
 	ErrContentLost Code = "CONTENT_LOST"
 	// ErrErasureUnconfirmed: The destruction of the private data is not confirmed.
@@ -778,6 +780,8 @@ const (
 	ErrNoLedgerNamed Code = "NO_LEDGER_NAMED"
 	// ErrConnectionLost: The node could not be reached, or the connection broke.
 	ErrConnectionLost Code = "CONNECTION_LOST"
+	// ErrNodeNotTrusted: Another member's node could get a private value by denying that it is private.
+	ErrNodeNotTrusted Code = "NODE_NOT_TRUSTED"
 	// ErrTLSRequired: The node takes only encrypted connections (TLS), and this one is not.
 	ErrTLSRequired Code = "TLS_REQUIRED"
 	// ErrTLSMissing: The node does not encrypt connections (TLS), and this side expects it to.
@@ -942,7 +946,7 @@ var catalogue = []catalogueEntry{
 	{ErrReadersDiffer, "You did not name the present readers of the private value, file or series", "Name the present readers, or change them first with `twinledger twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE` or `twinledger twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE`.", false},
 	{ErrBadReaders, "The readers are not allowed", "Name 1 to 32 members or identities that exist, as member:NAME or identity:MEMBER/NAME, each once; `twinledger consortium show --profile PROFILE` lists the members. What everyone may read is an ordinary property.", false},
 	{ErrReaderLeft, "The reader's member is not in the consortium any more", "Leave that reader out. It gets nothing new, and nobody can make it delete what it has.", false},
-	{ErrPropertyIsPrivate, "The property is private, and cannot be changed in public", "For a private series, use REST or the Python SDK: this client has none. In other cases: Set it for its readers, or use another name. --public, or the option public in a program, publishes a sample of that name, or a value for a path that was erased. If the transaction is in a block, every member can see its values.", false},
+	{ErrPropertyIsPrivate, "The write could publish a private value", "For a private series, use REST or the Python SDK: this client has none. In other cases: Set it for its readers, or use another name. --public, or the option public in a program, publishes a sample of that name, or a value for a path that was erased. If the transaction is in a block, every member can see its values.", false},
 	{ErrPropertyIsPublic, "The property is public, and cannot be private as well", "Use another name, or delete the public property first. Its old values stay in the history for every member.", false},
 	{ErrTooMuchContent, "The twin has too many private values and files", "Use a name again, or use another twin. Erased ones count too.", false},
 	{ErrSeriesIsPrivate, "The series is private", "Only its readers see its samples, and it takes no public ones. To read it, ask its owner. To write it, use the command line, the Python SDK or REST of a release after 1.1.0.", false},
@@ -953,6 +957,7 @@ var catalogue = []catalogueEntry{
 	{ErrBadSeal, "The seal does not fit the day's segments and seals", "Another seal may have come first. A mirror reads the day again by itself.", false},
 	{ErrContentMismatch, "The bytes are not those that the ledger vouches for", "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed.", false},
 	{ErrContentUnavailable, "No holder can deliver the private value or file now", "Try again later; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` says which members have it.", true},
+	{ErrPrivacyNeedsTLS, "These nodes run without TLS, so they could keep nothing private", "For private values, files and series, start a devnet without --insecure.", false},
 	{ErrContentLost, "No member of the consortium has the private value or file any more", "Ask whoever kept a copy to set or attach it again.", false},
 	{ErrErasureUnconfirmed, "The destruction of the private data is not confirmed", "Ask the holders to start their nodes and mirrors; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` shows who owes a confirmation.", false},
 	{ErrHolderRefused, "Too few holders stored the private value or file, so nothing was changed", "Try again when they can take it, or accept a single copy for now with --copies 1.", true},
@@ -1197,6 +1202,7 @@ var catalogue = []catalogueEntry{
 	{ErrApprovalNotNeeded, "No approval was asked for, because none is needed", "Nothing was sent. Do it without --ask, or name who is to approve it with --approver.", false},
 	{ErrNoLedgerNamed, "The command does not say which ledger to use", "Add --profile with the profile file that your admin gave you, or --devnet with the folder of a trial ledger; TWINLEDGER_PROFILE or TWINLEDGER_DEVNET sets it for all commands. To start a trial ledger: `twinledger devnet up --dir DEVNET`.", false},
 	{ErrConnectionLost, "The node could not be reached, or the connection broke", "Check that the node runs and that its address is right, or name another node. Sending the same signed transaction again is always safe.", true},
+	{ErrNodeNotTrusted, "Another member's node could get a private value by denying that it is private", "Nothing was sent. Reach your own member's node, or name a member that may see all your values at the top of the profile: trust = [\"MEMBER\"].", false},
 	{ErrTLSRequired, "The node takes only encrypted connections (TLS), and this one is not", "Name a profile with the node's certificate instead of an address alone.", false},
 	{ErrTLSMissing, "The node does not encrypt connections (TLS), and this side expects it to", "Check the address; a devnet made with --insecure has a profile that says so.", false},
 	{ErrCertificateMismatch, "The node's TLS certificate is not the expected one, so it may be another machine", "Check the address; if the node has a new certificate, get a fresh profile.", false},

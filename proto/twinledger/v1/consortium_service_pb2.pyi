@@ -179,6 +179,7 @@ class GetConsortiumResponse(_message.Message):
     PROTOCOL_FIELD_NUMBER: _builtins.int
     BLOCK_TIME_US_FIELD_NUMBER: _builtins.int
     LACKS_PRIVATE_MODELS_FIELD_NUMBER: _builtins.int
+    REFUSES_PRIVATE_WRITES_FIELD_NUMBER: _builtins.int
     chain_id: _builtins.bytes
     """The chain's id, 32 bytes."""
     name: _builtins.str
@@ -195,6 +196,8 @@ class GetConsortiumResponse(_message.Message):
     """Whether no member has a private model. Then creating, migrating or transferring a twin makes none
     of its series private.
     """
+    refuses_private_writes: _builtins.bool
+    """Whether this node refuses private values, files and series, because it runs without TLS."""
     @_builtins.property
     def members(self) -> _containers.RepeatedCompositeFieldContainer[Global___Member]:
         """The members, by name."""
@@ -210,10 +213,11 @@ class GetConsortiumResponse(_message.Message):
         protocol: _builtins.bytes = ...,
         block_time_us: _builtins.int = ...,
         lacks_private_models: _builtins.bool = ...,
+        refuses_private_writes: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_us", b"block_time_us", "chain_id", b"chain_id", "height", b"height", "lacks_private_models", b"lacks_private_models", "members", b"members", "name", b"name", "protocol", b"protocol", "record", b"record"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_us", b"block_time_us", "chain_id", b"chain_id", "height", b"height", "lacks_private_models", b"lacks_private_models", "members", b"members", "name", b"name", "protocol", b"protocol", "record", b"record", "refuses_private_writes", b"refuses_private_writes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

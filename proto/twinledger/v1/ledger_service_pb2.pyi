@@ -91,6 +91,42 @@ STAGE_CERTIFIED: Stage.ValueType  # 6
 """COMMITTED, under a head that a quorum of the members signed: it can never be undone."""
 Global___Stage: _TypeAlias = Stage  # noqa: Y015
 
+class _PathStatus:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _PathStatusEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_PathStatus.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    PATH_STATUS_UNSPECIFIED: _PathStatus.ValueType  # 0
+    """Never sent. Treat an unknown status as a refusal."""
+    PATH_STATUS_PUBLIC: _PathStatus.ValueType  # 1
+    """It does: the path is public, or its twin never had private data."""
+    PATH_STATUS_PRIVATE_SERIES: _PathStatus.ValueType  # 2
+    """The series is private, or its twin's model is."""
+    PATH_STATUS_PRIVATE_NAME: _PathStatus.ValueType  # 3
+    """The name is or was that of a private property or series, or lies above or below one."""
+    PATH_STATUS_NEW: _PathStatus.ValueType  # 4
+    """The path is new, and its twin has or had private data."""
+    PATH_STATUS_NO_TWIN: _PathStatus.ValueType  # 5
+    """There is no such twin."""
+
+class PathStatus(_PathStatus, metaclass=_PathStatusEnumTypeWrapper):
+    """Whether a path takes a plain value that is not declared public."""
+
+PATH_STATUS_UNSPECIFIED: PathStatus.ValueType  # 0
+"""Never sent. Treat an unknown status as a refusal."""
+PATH_STATUS_PUBLIC: PathStatus.ValueType  # 1
+"""It does: the path is public, or its twin never had private data."""
+PATH_STATUS_PRIVATE_SERIES: PathStatus.ValueType  # 2
+"""The series is private, or its twin's model is."""
+PATH_STATUS_PRIVATE_NAME: PathStatus.ValueType  # 3
+"""The name is or was that of a private property or series, or lies above or below one."""
+PATH_STATUS_NEW: PathStatus.ValueType  # 4
+"""The path is new, and its twin has or had private data."""
+PATH_STATUS_NO_TWIN: PathStatus.ValueType  # 5
+"""There is no such twin."""
+Global___PathStatus: _TypeAlias = PathStatus  # noqa: Y015
+
 @_typing.final
 class TransactionStatus(_message.Message):
     """The status of a transaction."""
@@ -727,6 +763,88 @@ class GetHeightAtResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetHeightAtResponse: _TypeAlias = GetHeightAtResponse  # noqa: Y015
+
+@_typing.final
+class TwinPaths(_message.Message):
+    """Some paths of one twin."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    PATHS_FIELD_NUMBER: _builtins.int
+    NEW_MODEL_FIELD_NUMBER: _builtins.int
+    twin_id: _builtins.str
+    """The twin."""
+    new_model: _builtins.str
+    """Present if the caller's member is creating the twin: its model or label, or empty."""
+    @_builtins.property
+    def paths(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Each begins with reported/, desired/ or telemetry/."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: _builtins.str = ...,
+        paths: _abc.Iterable[_builtins.str] | None = ...,
+        new_model: _builtins.str | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_new_model", b"_new_model", "new_model", b"new_model"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_new_model", b"_new_model", "new_model", b"new_model", "paths", b"paths", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__new_model: _TypeAlias = _typing.Literal["new_model"]  # noqa: Y015
+    _WhichOneofArgType__new_model: _TypeAlias = _typing.Literal["_new_model", b"_new_model"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__new_model) -> _WhichOneofReturnType__new_model | None: ...
+
+Global___TwinPaths: _TypeAlias = TwinPaths  # noqa: Y015
+
+@_typing.final
+class CheckPathsRequest(_message.Message):
+    """Asks what a node would do with plain values. It holds none of them."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TWINS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def twins(self) -> _containers.RepeatedCompositeFieldContainer[Global___TwinPaths]:
+        """At most 2,000 paths in all."""
+
+    def __init__(
+        self,
+        *,
+        twins: _abc.Iterable[Global___TwinPaths] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["twins", b"twins"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CheckPathsRequest: _TypeAlias = CheckPathsRequest  # noqa: Y015
+
+@_typing.final
+class CheckPathsResponse(_message.Message):
+    """The answer for each path."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    STATUSES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def statuses(self) -> _containers.RepeatedScalarFieldContainer[Global___PathStatus.ValueType]:
+        """In the order of the request."""
+
+    def __init__(
+        self,
+        *,
+        statuses: _abc.Iterable[Global___PathStatus.ValueType] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["statuses", b"statuses"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CheckPathsResponse: _TypeAlias = CheckPathsResponse  # noqa: Y015
 
 @_typing.final
 class GetReadHeightRequest(_message.Message):

@@ -50,6 +50,11 @@ class LedgerServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SimulateRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SimulateResponse.FromString,
                 _registered_method=True)
+        self.CheckPaths = channel.unary_unary(
+                '/twinledger.v1.LedgerService/CheckPaths',
+                request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsResponse.FromString,
+                _registered_method=True)
         self.GetTransaction = channel.unary_unary(
                 '/twinledger.v1.LedgerService/GetTransaction',
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.GetTransactionRequest.SerializeToString,
@@ -125,6 +130,14 @@ class LedgerServiceServicer(object):
         """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
         answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
         the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CheckPaths(self, request, context):
+        """Says which paths take a value that is not declared public, after all acknowledged writes. A client
+        asks enough members before it hands such a value to another member's node.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -221,6 +234,11 @@ def add_LedgerServiceServicer_to_server(servicer, server):
                     servicer.Simulate,
                     request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.SimulateRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.SimulateResponse.SerializeToString,
+            ),
+            'CheckPaths': grpc.unary_unary_rpc_method_handler(
+                    servicer.CheckPaths,
+                    request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsResponse.SerializeToString,
             ),
             'GetTransaction': grpc.unary_unary_rpc_method_handler(
                     servicer.GetTransaction,
@@ -355,6 +373,33 @@ class LedgerService(object):
             '/twinledger.v1.LedgerService/Simulate',
             twinledger_dot_v1_dot_ledger__service__pb2.SimulateRequest.SerializeToString,
             twinledger_dot_v1_dot_ledger__service__pb2.SimulateResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CheckPaths(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.LedgerService/CheckPaths',
+            twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsRequest.SerializeToString,
+            twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -44,6 +44,10 @@ class LedgerServiceStub:
     answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
     the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
     """
+    CheckPaths: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.CheckPathsRequest, _ledger_service_pb2.CheckPathsResponse]
+    """Says which paths take a value that is not declared public, after all acknowledged writes. A client
+    asks enough members before it hands such a value to another member's node.
+    """
     GetTransaction: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetTransactionRequest, _ledger_service_pb2.GetTransactionResponse]
     """Returns the status of a transaction."""
     GetBlock: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetBlockRequest, _ledger_service_pb2.GetBlockResponse]
@@ -88,6 +92,10 @@ class LedgerServiceAsyncStub(LedgerServiceStub):
     """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
     answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
     the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
+    """
+    CheckPaths: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.CheckPathsRequest, _ledger_service_pb2.CheckPathsResponse]  # type: ignore[assignment]
+    """Says which paths take a value that is not declared public, after all acknowledged writes. A client
+    asks enough members before it hands such a value to another member's node.
     """
     GetTransaction: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.GetTransactionRequest, _ledger_service_pb2.GetTransactionResponse]  # type: ignore[assignment]
     """Returns the status of a transaction."""
@@ -148,6 +156,16 @@ class LedgerServiceServicer(metaclass=_abc_1.ABCMeta):
         """Executes unsigned operations on a copy of this node's newest state, and changes nothing. The
         answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
         the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
+        """
+
+    @_abc_1.abstractmethod
+    def CheckPaths(
+        self,
+        request: _ledger_service_pb2.CheckPathsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_ledger_service_pb2.CheckPathsResponse, _abc.Awaitable[_ledger_service_pb2.CheckPathsResponse]]:
+        """Says which paths take a value that is not declared public, after all acknowledged writes. A client
+        asks enough members before it hands such a value to another member's node.
         """
 
     @_abc_1.abstractmethod

@@ -202,7 +202,7 @@ class SeriesWriteTerms(_message.Message):
     has_public: _builtins.bool
     """With `next`: whether the series has public samples."""
     resembles: _builtins.str
-    """With `next`: a private series of the twin whose name differs only in case or separators."""
+    """Always empty."""
     @_builtins.property
     def bindings(self) -> _containers.RepeatedCompositeFieldContainer[Global___BindingWriteTerms]:
         """Its bindings, by their numbers."""

@@ -181,8 +181,8 @@ async def _measured(name: str, call: Call, turns: Path) -> Held:
 
 
 def _connect(layout: Layout, node: NodeEntry, identity: Identity) -> Any:
-    address = node.client_address
-    return connect(address, profile=layout.profile, identity=identity, discover=False)
+    profile = replace(layout.profile, trust=(node.member,))
+    return connect(node.client_address, profile=profile, identity=identity, discover=False)
 
 
 async def _fill(layout: Layout, node: NodeEntry) -> Identity:

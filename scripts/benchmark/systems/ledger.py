@@ -8,7 +8,7 @@ import itertools
 import os
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -117,8 +117,9 @@ async def _hand_over(devnet: Devnet, leader: NodeEntry, successor: NodeEntry) ->
 def client_of(
     devnet: Devnet, node: NodeEntry, *, verify: bool = True
 ) -> AbstractAsyncContextManager[Ledger]:
-    """Returns a client that talks to this node only."""
-    profile, identity = devnet.layout.profile, devnet.layout.identity()
+    """Returns a client that talks to this node only, and trusts it as its own."""
+    profile = replace(devnet.layout.profile, trust=(node.member,))
+    identity = devnet.layout.identity()
     return connect(
         node.client_address, profile=profile, identity=identity, discover=False, verify=verify
     )

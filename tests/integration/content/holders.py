@@ -133,6 +133,7 @@ def running_holders(
     folder: Path, *, insecure: bool = False, storage: dict[str, int] | None = None
 ) -> Iterator[Holders]:
     settings = {"storage": {"min_free_mib": 1, **(storage or {})}, "content": {"margin_mib": 0}}
+    settings["transport"] = {"private_without_tls": insecure}
     devnet = Devnet(create(folder / "devnet", 4, settings=settings, insecure=insecure))
     with Links(devnet.layout) as links:
         try:

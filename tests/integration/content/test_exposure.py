@@ -6,7 +6,6 @@ The nodes talk in plaintext here, so that the tests can search everything that c
 import asyncio
 import json
 import os
-import shutil
 import subprocess
 import sys
 from collections import defaultdict
@@ -72,6 +71,7 @@ def tapped_devnet(folder: Path, **options: Any) -> Iterator[Holders]:
         await carry(link, SimpleNamespace(read=read), sink)  # type: ignore[arg-type]
 
     settings = {"storage": {"min_free_mib": 1}, "content": {"margin_mib": 0}}
+    settings["transport"] = {"private_without_tls": True}
     with (
         pytest.MonkeyPatch.context() as patch,
         new_devnet(folder, 4, settings=settings, insecure=True, **options) as devnet,
@@ -178,6 +178,7 @@ def patient(holders: Holders) -> Patient:
 def new_patient(holders: Holders) -> Patient:
     twin_id, values = holders.new_twin(), {"vitals/pulse": 72}
     with holders.client(AUTHOR) as ledger:
+        ledger.twins.update(twin_id, set={"note": 0})
         ledger.content.set(twin_id, values, desired=values)
     return Patient(holders, twin_id, os.urandom(16).hex())
 
@@ -200,6 +201,8 @@ def test_every_node_refuses_it_in_every_operation_with_the_code_of_execution(pat
         (PRIVATE, [op.update_twin(twin_id, desired={"vitals/pulse": secret})]),
         (PRIVATE, [op.update_twin(twin_id, set={"a": secret}, increment={"vitals/pulse": 1})]),
         (PRIVATE, [put, patient.plain("new")]),
+        (PRIVATE, [patient.plain("vitals/puls")]),
+        (Code.TWIN_NOT_FOUND, [op.update_twin(f"{twin_id}x", changes)]),
         (PRIVATE, [op.record(twin_id, {"vitals/pulse": [(NOON_US, secret)]})]),
         (Code.PROPERTY_IS_PUBLIC, [patient.plain("new"), put]),
         (Code.TWIN_EXISTS, [op.create_twin(twin_id, changes)]),
@@ -231,8 +234,9 @@ def test_a_caller_without_rights_is_told_nothing_of_the_twin(patient: Patient):
 
 def test_only_an_administrator_makes_a_path_public_and_other_paths_stay_plain(patient: Patient):
     device, erase = patient.device(Permission.WRITE), op.erase_content
-    with patient.at(THIRD, discover=False) as ledger:
-        ledger.twins.update(patient.id, set={"vitals/pulses": 1, "note": 2})
+    with patient.at(AUTHOR) as ledger:
+        ledger.twins.update(patient.id, set={"vitals/pulses": 1}, public=True)
+        ledger.twins.update(patient.id, set={"vitals/pulses": 2, "note": 2})
         ledger.submit(
             erase(patient.id, "desired/vitals/pulse"),
             op.update_twin(patient.id, desired={"vitals/pulse": 3}),
@@ -261,19 +265,20 @@ def test_no_other_members_node_is_handed_a_sample_or_an_erased_path(patient: Pat
         assert {each.error.code for each in ledger.submit_many(writes)} == {PRIVATE}
     patient.require_kept(AUTHOR)
     with patient.at(THIRD, discover=False) as ledger:  # its own member's node is not known
-        ledger.twins.record(patient.id, {"vitals/pulse": [(NOON_US, 1)]}, public=True)
+        ledger.submit(op.record(patient.id, {"vitals/pulse": [(NOON_US, 1)]}), public=True)
         if is_erased:
             ledger.twins.update(patient.id, set={"vitals/pulse": 1}, public=True)
 
 
 def test_a_transaction_from_before_its_path_was_private_keeps_its_receipt(patient: Patient):
     with patient.at(AUTHOR) as ledger:
+        ledger.twins.update(patient.id, set={"name": "none"}, public=True)
         early = ledger.sign(op.update_twin(patient.id, set={"name": "public then"}))
         receipt = ledger.send(early)
         ledger.twins.update(patient.id, delete=["name"])
         ledger.content.set(patient.id, {"name": "private now"})
-    for member in (AUTHOR, THIRD):
-        with patient.at(member, discover=False) as ledger:
+    for members in ([AUTHOR], OTHERS):
+        with patient.at(*members, discover=False) as ledger:
             assert ledger.send(early) == receipt
             assert [each.receipt for each in ledger.submit_many([early])] == [receipt]
 
@@ -298,6 +303,7 @@ def test_the_leader_refuses_what_a_follower_forwards_unchecked(patient: Patient)
 def test_a_follower_that_missed_the_private_write_neither_forwards_nor_blames(patient: Patient):
     holders, leader = patient.holders, leader_of(patient.holders)
     behind = next(each for each in OTHERS if each != leader)
+    patient.id = holders.new_twin()
     late = patient.signed(patient.plain("diagnosis"))
     with holders.client(behind) as watcher, holders.client(AUTHOR) as author:
         watcher.twins.create(f"{patient.id}-b", set={"n": 1})
@@ -342,10 +348,10 @@ def ways_of_sending(ledger: Any, patient: Patient) -> dict[str, Callable[[], obj
 
 
 @pytest.mark.parametrize(
-    ("first", "discover"), [(AUTHOR, True), (THIRD, True), (THIRD, False)], ids=str
+    ("named", "discover"), [([AUTHOR], True), ([THIRD], True), (OTHERS, False)], ids=str
 )
-def test_a_new_client_hands_it_to_no_other_member(patient: Patient, first: str, discover: bool):
-    with patient.at(first, discover=discover) as ledger:
+def test_a_new_client_hands_it_to_no_other_member(patient: Patient, named, discover: bool):
+    with patient.at(*named, discover=discover) as ledger:
         for name, send in ways_of_sending(ledger, patient).items():
             with pytest.raises(Rejected) as raised:
                 send()
@@ -359,10 +365,11 @@ def test_a_busy_client_of_an_identity_that_may_only_write_hands_it_to_no_other(p
     layout, device = patient.holders.devnet.layout, patient.device(Permission.WRITE)
 
     async def write() -> list[Any]:
+        others = [f"{member}-1" for member in OTHERS]
         async with connect(
-            f"{THIRD}-1", profile=layout.profile, identity=device, discover=False
+            others, profile=layout.profile, identity=device, discover=False
         ) as ledger:
-            sound = [ledger.twins.update(patient.id, set={f"n{n}": n}) for n in range(8)]
+            sound = [ledger.twins.update(patient.id, set={"note": n}) for n in range(8)]
             wrong = [ledger.submit(patient.plain()) for _ in range(8)]
             return await asyncio.gather(*sound, *wrong, return_exceptions=True)
 
@@ -430,45 +437,3 @@ def test_the_sdk_of_1_0_0_gets_the_same_code(patient: Patient, tmp_path: Path):
         )
     assert done.stdout.split() == [b"NotAccepted", b"PROPERTY_IS_PRIVATE"]
     patient.require_kept(*MEMBERS)
-
-
-_FOLDER_OF_1_0_0 = """
-import sys
-from pathlib import Path
-from twinledger.storage.folder.data_folder import DataFolder
-folder = Path(sys.argv[1])
-DataFolder.create(folder / "data", (folder / "../../genesis.json").read_bytes(), folder.name)
-"""
-
-
-@pytest.fixture
-def mixed(tmp_path: Path) -> Iterator[Holders]:
-    """A ledger of protocol 1, which THIRD follows with release 1.0.0 and a data folder of that."""
-    with tapped_devnet(tmp_path / "devnet", protocol=1) as made:
-        devnet, folder = made.devnet, made.folder(THIRD)
-        old = devnet.layout.node(f"{THIRD}-1")
-        for node in set(devnet.layout.nodes) - {old}:
-            devnet.process(node).start(process.PROGRAM)
-        until(lambda: leader_of(made))
-        shutil.rmtree(folder / "data")
-        with sources_of_1_0_0(tmp_path):  # with -P it is not forked from this release
-            subprocess.run([sys.executable, "-P", "-c", _FOLDER_OF_1_0_0, folder], check=True)
-            devnet.process(old).start(("-P", *process.PROGRAM))
-        asyncio.run(devnet.up())
-        yield made
-
-
-@pytest.mark.full
-def test_a_follower_of_1_0_0_gets_it_into_no_block_and_gives_up_when_it_expires(mixed: Holders):
-    patient = new_patient(mixed)
-    with patient.at(THIRD, discover=False) as ledger:
-        ledger.twins.update(patient.id, set={"note": 1})
-        assert leader_of(mixed) != THIRD
-        short = ledger.sign(patient.plain(), lifetime_seconds=10)
-        request = pb.SubmitRequest(transaction=short.raw, wait_for=pb.WAIT_FOR_NONE)
-        answer = patient.call(THIRD, "Submit", request)
-        assert not isinstance(answer, LedgerError), answer
-        ledger.twins.update(patient.id, set={"note": 2})
-        until(lambda: ledger.transaction(short.id).stage is not Stage.PENDING)
-    assert "refused transactions that are valid here" in mixed.log(THIRD)
-    patient.require_unpublished()

@@ -34,7 +34,6 @@ from twinledger.v1 import (
     block_pb2,
     consortium_service_pb2,
     ledger_service_pb2,
-    operation_pb2,
     operator_service_pb2,
     transaction_pb2,
     twin_service_pb2,
@@ -116,7 +115,7 @@ class FakeLedger:
     evidence: list[ledger_service_pb2.Evidence] = field(default_factory=list)
     questions: list[ledger_service_pb2.ProveRequest] = field(default_factory=list)
     private: set[str] = field(default_factory=set)
-    """The paths that are private in every twin."""
+    """The paths, with their sections, that are private in every twin."""
     changed: threading.Condition = field(default_factory=threading.Condition)
 
     @property
@@ -213,6 +212,8 @@ class FakeNode(
         """How many transactions each message of a SubmitStream carried."""
         self.reads: list[Any] = []
         self.simulated: list[pb.SimulateRequest] = []
+        self.asked: list[pb.CheckPathsRequest] = []
+        self.denies_privacy = False
         self.identities: list[consortium_service_pb2.IdentityRecord] = []
         self.proposals: list[consortium_service_pb2.ProposalRecord] = []
         self.draining = False
@@ -319,15 +320,21 @@ class FakeNode(
         return pb.SubmitResult(sequence=sequence, status=known)
 
     def Simulate(self, request: Any, context: Any) -> Any:
-        """Answers only the question for private paths; all else needs real execution."""
+        """A simulation needs real execution, so each fails."""
         self.enter(context)
         self.simulated.append(request)
-        for index, raw in enumerate(request.operations):
-            for change in operation_pb2.Operation.FromString(raw).update_twin.changes:
-                if change.path in self.ledger.private:
-                    receipt = block_pb2.Receipt(code="PROPERTY_IS_PRIVATE", failed_operation=index)
-                    return pb.SimulateResponse(receipt=receipt)
         return pb.SimulateResponse(receipt=block_pb2.Receipt(code="VERSION_MISMATCH"))
+
+    def CheckPaths(self, request: Any, context: Any) -> Any:
+        self._meet(self.read_steps, None, context)
+        self.asked.append(request)
+        private = set() if self.denies_privacy else self.ledger.private
+        statuses = [
+            pb.PATH_STATUS_PRIVATE_NAME if path in private else pb.PATH_STATUS_PUBLIC
+            for twin in request.twins
+            for path in twin.paths
+        ]
+        return pb.CheckPathsResponse(statuses=statuses)
 
     def ListEvidence(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)

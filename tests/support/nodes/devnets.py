@@ -4,11 +4,12 @@ import asyncio
 import time
 from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from tests.support.nodes.accounts import WITHIN_S
-from twinledger.client import Ledger, connect
+from twinledger.client import Ledger, Profile, connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
@@ -39,12 +40,17 @@ def start_older_nodes(devnet: Devnet) -> None:
     asyncio.run(devnet.up())
 
 
+def trusting_all(profile: Profile) -> Profile:
+    """Returns a profile with which a client writes through whichever node it names."""
+    return replace(profile, trust=tuple(sorted(profile.members)))
+
+
 def talking_to(
     layout: Layout, address: str, identity: str | None = None, **options: Any
 ) -> AbstractAsyncContextManager[Ledger]:
-    """Returns a client that knows only one node; the options are those of `connect`."""
-    who = layout.identity(identity)
-    return connect(address, profile=layout.profile, identity=who, discover=False, **options)
+    """Returns a client that knows only one node, and trusts it; the options are `connect`'s."""
+    who, profile = layout.identity(identity), trusting_all(layout.profile)
+    return connect(address, profile=profile, identity=who, discover=False, **options)
 
 
 async def until_executed(

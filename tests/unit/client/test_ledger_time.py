@@ -89,7 +89,7 @@ async def test_one_node_alone_cannot_set_the_time_while_nothing_is_certified(
     monkeypatch.setattr(connecting, "LATE_SECONDS", GIVE_UP_SECONDS)
     clock.put_into(ledger_time, monkeypatch)
     block_time_us = time.time_ns() // 1000 + 3600 * SECOND_US
-    credentials = [credential(f"node-{number}") for number in range(3)]
+    credentials = [credential(f"m{number}-1") for number in range(3)]
     made = [FakeNode(FakeLedger(), [each]) for each in credentials]
     for node in made:
         node.ledger.block_time_us = block_time_us
@@ -97,12 +97,10 @@ async def test_one_node_alone_cannot_set_the_time_while_nothing_is_certified(
         made[liar].ledger.block_time_us += YEAR_US
         made[liar].ledger.limits = replace(DEFAULT_LIMITS, max_lifetime_us=SECOND_US)
     trusted = tuple(
-        TrustedNode(
-            f"node-{number}", node.address, "127.0.0.1:1", (credentials[number].certificate,)
-        )
+        TrustedNode(f"m{number}-1", node.address, "127.0.0.1:1", (credentials[number].certificate,))
         for number, node in enumerate(made)
     )
-    profile = Profile(CHAIN_ID, trusted, first_node="node-0")
+    profile = Profile(CHAIN_ID, trusted, first_node="m0-1")
     try:
         async with connect(profile=profile, identity=identity) as ledger:
             assert ledger.now_us == block_time_us

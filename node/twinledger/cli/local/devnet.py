@@ -37,10 +37,6 @@ from twinledger.ledger.errors import LedgerError
 _REFRESH_SECONDS = 0.5
 _OPEN_NOTE = "Every user of this machine can read there, and write as any member."
 _LINK_NOTE = "This link logs you in. Whoever has it can read there, and write as any member."
-_INSECURE: Final = (
-    "This devnet keeps nothing private: any program on this machine can pose as a node."
-    " For private data, start one without --insecure."
-)
 
 _DEFAULT_NODES = 4
 _DIR = click.option(
@@ -117,7 +113,7 @@ twinledger devnet up --members maker,operator,insurer --dir D --detach
 @rare_option(
     "--insecure",
     is_flag=True,
-    help="For a new devnet: encrypt nothing, and so keep nothing private.",
+    help="For a new devnet: encrypt nothing. It then refuses private writes.",
 )
 @click.option(
     "--mirror/--no-mirror",
@@ -185,7 +181,7 @@ def up(
         _print(net, views, warnings)
     else:
         _print_explorer(net)  # above the live table, which would cut a long line off
-        print_warnings(_with_own(net, warnings))
+        print_warnings(warnings)
     if not detach:
         _show_until_interrupted(net.layout.path, live=live)
 
@@ -372,13 +368,7 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
         click.echo(f"profile.toml stays as it was: {error.message}", err=True)
 
 
-def _with_own(net: Devnet, warnings: Sequence[str]) -> list[str]:
-    """Adds the warning that holds for as long as the devnet exists."""
-    return [*warnings, _INSECURE] if net.layout.profile.insecure else [*warnings]
-
-
 def _print(net: Devnet, views: list[NodeView], warnings: Sequence[str] = ()) -> None:
-    warnings = _with_own(net, warnings)
     if wants_json():
         more = {"mirror": net.mirror.url(), "explorer": _explorer_link(net)}
         print_json(to_json(net.layout, views) | more | warnings_json(warnings))

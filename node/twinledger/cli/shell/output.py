@@ -1,19 +1,16 @@
 """Prints the output of commands: JSON for programs, plain lines and tables for people."""
 
 import json
-import select
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
-from functools import partial
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any, Final
 
 import click
 
 from twinledger.cli.shell.advice import completed
-from twinledger.client.internal.connection import displayed_by
-from twinledger.files.termination import before_termination
+from twinledger.client.internal.connection import redirected
 from twinledger.inputs.findings import Finding, Weight, reported
 from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.ledger.json_form import to_json
@@ -27,7 +24,6 @@ _ABRIDGED: Final = "twinledger.cli.abridged"
 _WARNINGS: Final = "twinledger.cli.warnings"
 _SECONDARY: Final = "twinledger.cli.secondary"
 _WARNINGS_MAX: Final = 1000
-_BLOCKED_SECONDS: Final = 1.0
 _FACTS: Final = frozenset(
     {"FLEET_RULE_ENDS", "FLEET_RULE_STARTS", "POLICY_STAYS", "RULE_IS_IDLE", "RULE_STARTS"}
 )
@@ -151,8 +147,8 @@ class _SdkWarnings:
     People get them at once. With `--json` they wait for the next object that has `warnings`.
     """
 
-    def __init__(self, meta: dict[str, Any], until_the_end: ExitStack) -> None:
-        self._meta, self._until_the_end = meta, until_the_end
+    def __init__(self, meta: dict[str, Any]) -> None:
+        self._meta = meta
         self.unprinted: list[str] = []
         self._seen: set[str] = set()
         self.waiting: list[str] = []
@@ -167,9 +163,6 @@ class _SdkWarnings:
         self.waiting.append(shown)
         if _JSON not in self._meta or len(self.waiting) >= _WARNINGS_MAX:
             self.print()
-        elif text.code == "PRIVACY_UNCONFIRMED":  # the samples leave before the command ends
-            printing = partial(self._print_unless_blocked, shown)
-            self._until_the_end.enter_context(before_termination(printing))
 
     def take(self) -> list[str]:
         taken, self.waiting = self.waiting, []
@@ -180,22 +173,17 @@ class _SdkWarnings:
         waiting, self.waiting = self.waiting, []
         print_warnings(waiting)
 
-    def _print_unless_blocked(self, text: Finding) -> None:
-        """A pipe that nobody reads must not keep the process alive. One line fits a ready one."""
-        is_due = text in self.waiting or text in self.unprinted
-        if is_due and select.select([], [sys.stderr], [], _BLOCKED_SECONDS)[1]:
-            print_warnings([text])
-
 
 @contextmanager
 def sdk_warnings_printed() -> Iterator[None]:
     """Prints the SDK's warnings during a command, and at its end those that no JSON has taken."""
     meta = click.get_current_context().meta
-    with ExitStack() as stack:
-        meta[_WARNINGS] = warnings = _SdkWarnings(meta, stack)
-        stack.callback(warnings.print)
-        with displayed_by(warnings.add):
+    meta[_WARNINGS] = warnings = _SdkWarnings(meta)
+    try:
+        with redirected(warnings.add):
             yield
+    finally:
+        warnings.print()
 
 
 def repeat_warnings() -> None:

@@ -2,7 +2,7 @@
 
 import io
 from collections import Counter, deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from typing import Final
 
@@ -12,7 +12,6 @@ from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import TWINS_MAX, for_each, overlap
 from twinledger.client.internal.writing import (
     OLD_US,
-    SERIES,
     WINDOW,
     PlainValues,
     Rehearsal,
@@ -22,7 +21,7 @@ from twinledger.client.internal.writing import (
     has_acceptance,
     old_series,
     planner_of,
-    sender_of,
+    private_names,
     stop,
 )
 from twinledger.ledger import names
@@ -35,7 +34,7 @@ from twinledger.v1.operation_pb2 import UpdateTwin
 _GROUP: Final = 32
 """How many lines have their twins looked up at once."""
 _REBINDING: Final = ("accept_rule", "migrate_twin", "transfer_twin")
-_SERIES_AT_ONCE: Final = 1_000
+_PATHS_AT_ONCE: Final = 1_000
 _LINKS_MAX: Final = 200_000
 """How many of a file's relationships are remembered."""
 
@@ -124,6 +123,14 @@ class Screening:
                         await rehearsal.take(line.operations)
             stop(rehearsal.firings(), dry_run=self._is_dry_run)
 
+    async def _check_names(self, lines: Mapping[TwinPath, int]) -> None:
+        """Raises for the first line that nodes would refuse for the name of a value."""
+        refusals = await private_names(session_of(self._ledger), lines, None)
+        if refusals:
+            path = min(refusals, key=lines.__getitem__)
+            with errors_in_line(lines[path]):
+                raise refusals[path]
+
     async def check_file(self, file: io.BufferedIOBase) -> None:
         """Checks every line of a file, and goes back to where it began.
 
@@ -132,7 +139,7 @@ class Screening:
         """
         start, limits = file.tell(), session_of(self._ledger).limits
         links, self._is_whole_file = _Links(limits), True
-        disclosure, series, has_history = sender_of(self._ledger).disclosure, set[TwinPath](), False
+        paths, has_history = dict[TwinPath, int](), False
         try:
             async for group in groups_of(file, _GROUP):
                 await self.look_up(line.operations for line in group)
@@ -141,13 +148,14 @@ class Screening:
                         _check_form(line.operations, limits)
                         links.add(line.operations)
                     await self.check(line.operations, line.number)
-                    paths = PlainValues(line.operations).paths
-                    series.update(each for each in paths if each[1].startswith(SERIES))
+                    values = PlainValues(line.operations, is_public=current_consent().public)
+                    for path in values.paths:
+                        paths.setdefault(path, line.number)
                     has_history = has_history or self._has_history(line.operations)
-                if len(series) >= _SERIES_AT_ONCE:
-                    await disclosure.check_series(series, None)
-                    series.clear()
-            await disclosure.check_series(series, None)
+                if len(paths) >= _PATHS_AT_ONCE:
+                    await self._check_names(paths)
+                    paths.clear()
+            await self._check_names(paths)
             if has_history:
                 file.seek(start)
                 await self._rehearse_file(file)

@@ -29,8 +29,8 @@ from twinledger.client.records.approvals import (
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.asking import not_approvable
 from twinledger.client.sending.consent import consenting
-from twinledger.client.sending.disclosure import PlainValues
 from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.plain_values import PlainValues
 from twinledger.client.wire import request
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.findings import Finding, Weight
@@ -150,7 +150,7 @@ class Asker:
     async def _refuse_private(self, waiting: Sequence[Operation], seconds: float | None) -> None:
         """Raises PROPERTY_IS_PRIVATE, also for an erased path, which a direct write could free."""
         session, reads = self._session, self._writer.reads
-        contents = Contents(session, self._writer, reads, Opener(session, reads))
+        contents = Contents(session, self._writer, reads, Opener(session))
         paths = PlainValues([_asking_for(waiting)]).paths
         for twin_id in dict.fromkeys(twin_id for twin_id, _ in paths):
             for private in await contents.private_paths(twin_id, timeout_seconds=seconds):

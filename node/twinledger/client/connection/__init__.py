@@ -7,5 +7,5 @@ Read in this order: ``nodes`` (endpoints and their order), ``read_tokens`` (auth
 ``slow_keys``, ``failures`` (the errors) and ``warning``, ``attempts`` (retries at node after node),
 ``all_members`` (asking all at once), ``shared_streams`` (concurrent submissions on one stream),
 ``shared_reads`` (concurrent reads in one call), ``read_stream`` (rapid lone reads on one stream),
-``ledger_time``, ``public_paths``, and ``session`` (the state that one client's parts share).
+``ledger_time``, and ``session`` (the state that one client's parts share).
 """

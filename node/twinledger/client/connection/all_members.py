@@ -56,7 +56,7 @@ async def ask_all[Answer](
                 _logger.debug("%s gave no valid answer: %s", node.endpoint, summary_of(error))
                 continue
             name = node.endpoint.node_id or node.address
-            return nodes.owner(node), ReportedAnswer(answer, height, (name,))
+            return nodes.member_of(node.endpoint), ReportedAnswer(answer, height, (name,))
         return None
 
     by_member: dict[str, ReportedAnswer[Answer]] = {}

@@ -25,6 +25,7 @@ from twinledger.client.connection.failures import (
     NotAccepted,
     NotReached,
     NotSigned,
+    NotTrusted,
     Unconfirmed,
     cancel_and_wait,
     from_answer,
@@ -133,7 +134,7 @@ class Refusals:
         return [other for other, each in self._refused.items() if _same(each, self._refused[node])]
 
     def _members(self, nodes: Collection[RemoteNode]) -> int:
-        return len({self._nodes.owner(node) for node in nodes})
+        return len({self._nodes.member_of(node.endpoint) for node in nodes})
 
     def next(self) -> RemoteNode:
         """Returns the node to ask next.
@@ -160,7 +161,8 @@ class Refusals:
             LedgerError: the failure, if retrying cannot help and enough members gave the same
                 refusal.
         """
-        if isinstance(failure, NotSigned) or (isinstance(failure, KeptOut) and failure.is_final):
+        is_of_client = isinstance(failure, NotSigned | NotTrusted)
+        if is_of_client or (isinstance(failure, KeptOut) and failure.is_final):
             raise failure
         if failure.code in RETRYABLE:
             self._undecided.add(node.address)

@@ -5,7 +5,8 @@
     LedgerError              has a code from the catalogue; the base of all below
     |-- NotAccepted          the node refused the request
     |   |-- NotReached       no connection was made, so the node never saw the request
-    |   `-- NotSigned        the caller's own key did not sign the call's token, so none was made
+    |   |-- NotSigned        the caller's own key did not sign the call's token, so none was made
+    |   `-- NotTrusted       the client knows no node that it may hand the request to
     |-- Unconfirmed          too few nodes refused, and the others were busy
     |-- NoEffect             the transaction has no effect and never will
     |   |-- Rejected         it is in a block, without effect; carries the receipt
@@ -123,6 +124,10 @@ class NotSigned(NotAccepted):
     """The caller's key failed. Asking another node cannot help, and no node can claim this."""
 
 
+class NotTrusted(NotAccepted):
+    """The client may hand the request to none of its nodes. No node can claim this."""
+
+
 class NotReached(NotAccepted):
     """No connection was made, so the node has accepted nothing."""
 
@@ -147,7 +152,8 @@ class Expired(NoEffect):
 class Rejected(NoEffect):
     """The transaction is in a block, but had no effect.
 
-    One with a plain value for a private path is rejected before that, and is in no block.
+    One with a plain value that may be private, or for a twin that does not exist, is rejected
+    before that, and is in no block.
 
     Attributes:
         receipt: Its position in the chain, and the operation that failed. Height 0 means no block.
@@ -212,7 +218,7 @@ class RuleLacksRight(Rejected):
 
 
 class KeptOut(Rejected):
-    """The transaction would be rejected, and has a plain value for a private path.
+    """The transaction is in no block, since it has a plain value that may be meant to be private.
 
     Attributes:
         is_final: Whether the own member's node says so, which spares other members the question.

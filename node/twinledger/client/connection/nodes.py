@@ -18,6 +18,7 @@ from twinledger.credentials.profile import Profile
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
+from twinledger.ledger.names import owner_of
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
 from twinledger.v1.content_service_pb2_grpc import ContentServiceStub
 from twinledger.v1.ledger_service_pb2 import ProveRequest, ProveResponse, TwinClaim
@@ -374,28 +375,32 @@ class Nodes:
         self._endpoints = ordered or self._endpoints
 
     def learn_members(self, members: Mapping[str, str]) -> None:
-        """Records the member of each node, by address."""
+        """Records the member of each node of the ledger, by its address."""
         self._members = dict(members)
 
-    def owner(self, node: RemoteNode) -> str:
-        """Returns the node's member; if that is unknown, each node counts as its own member."""
-        return self._members.get(node.address, node.address)
+    def member_of(self, endpoint: Endpoint) -> str:
+        """Returns a node's member. If that is unknown, the node counts as a member of its own.
+
+        A node's id begins with its member's name, and the pinned certificate vouches for the id.
+        Only a client without a profile has nodes without ids.
+        """
+        return owner_of(endpoint.node_id) or self._members.get(endpoint.address, endpoint.address)
 
     @property
-    def owners(self) -> set[str]:
+    def members(self) -> set[str]:
         """The members that this client can ask."""
-        return {self._members.get(address, address) for address in self.addresses}
+        return set(map(self.member_of, self._endpoints))
 
     @property
-    def certified_members(self) -> set[str]:
-        """The members that have a node by the newest certified head; none without such a head."""
+    def ledger_members(self) -> set[str]:
+        """The members that have a node on the ledger; none before `learn_members`."""
         return set(self._members.values())
 
     @property
     def needed(self) -> int:
         """How many members must agree, capped by the number that this client can ask."""
-        known = len(self.owners)
-        return min(known, needed(len(set(self._members.values())) or known))
+        known = len(self.members)
+        return min(known, needed(len(self.ledger_members) or known))
 
     def reached(self, node: RemoteNode) -> int:
         """Returns the height that `node` is known to have executed."""

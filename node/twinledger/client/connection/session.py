@@ -2,25 +2,20 @@
 
 import asyncio
 import logging
-import os
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from pathlib import Path
 from time import monotonic
-from typing import Final
+from typing import Any, Final
 
 from twinledger.client.connection.all_members import confirmed_height
 from twinledger.client.connection.attempts import LATE_SECONDS, Attempts, Deadline
 from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
-from twinledger.client.connection.public_paths import PublicPaths
-from twinledger.client.connection.reporters import Reporters
 from twinledger.client.connection.shared_streams import SharedStreams
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.consortium.governance.protocol import Protocol
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
-from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.v1 import ledger_service_pb2
@@ -28,7 +23,8 @@ from twinledger.v1 import ledger_service_pb2
 TIMEOUT_SECONDS: Final = 30.0
 """The default timeout of a call."""
 
-_LEFT_SECONDS: Final = 60.0
+_SPARED_SECONDS: Final = 15.0
+"""How long a node that has failed is not preferred to others, although it is trusted."""
 _PROTOCOL_SECONDS: Final = 60.0
 _CATCH_UP_POLL_SECONDS: Final = 0.02
 _CATCH_UP_SECONDS: Final = 2.0
@@ -109,15 +105,9 @@ class Session:
         time: The ledger's time, by which transactions expire.
         limits: Those at the newest certified head or, without one, as a node reports them.
         streams: The streams that its concurrent submissions share.
-        public_paths: The paths whose plain values any node may get.
-        owners: The member at each address, for nodes whose ids it does not know.
-        expects_protocol_3: Whether the user has said that it is agreed.
-        reporters: The members that have ever said so.
-        has_warned_of_lone_word: Whether the user knows that one of them alone was believed.
-        needs_protocol: Whether a writer relies on that, so that a denial is renewed ahead.
-        own_forwards: Whether transactions go to the own member's node first; see ``disclosure``.
-        begun_series: Series, each with its twin, that are known to have public samples.
-        spared: Until when a node is asked last about private series, by the monotonic clock.
+        has_protocol_3: Whether any node has said that it is agreed. It stays true.
+        takes_private_writes: False if a node without TLS has said that it refuses them.
+        public_series: Series, each with its twin, that a stream need not ask about again.
     """
 
     nodes: Nodes
@@ -129,67 +119,59 @@ class Session:
     time: LedgerTime = field(default_factory=LedgerTime)
     limits: Limits = DEFAULT_LIMITS
     streams: SharedStreams = field(default_factory=SharedStreams)
-    public_paths: PublicPaths = field(default_factory=PublicPaths)
-    tasks: set[asyncio.Task[None]] = field(default_factory=set)
+    tasks: set[asyncio.Task[Any]] = field(default_factory=set)
     """Reads that several calls share. They end with the client."""
-    owners: dict[str, str] = field(default_factory=dict)
-    expects_protocol_3: bool = field(
-        default_factory=lambda: os.environ.get("TWINLEDGER_EXPECT_PROTOCOL_3", "") not in ("", "0")
-    )
-    reporters: Reporters = field(default_factory=Reporters)
-    has_warned_of_lone_word: bool = False
-    needs_protocol: bool = False
-    own_forwards: bool = False
-    begun_series: set[tuple[str, str]] = field(default_factory=set)
-    spared: dict[Endpoint, float] = field(default_factory=dict)
+    has_protocol_3: bool = False
+    takes_private_writes: bool = True
+    public_series: set[tuple[str, str]] = field(default_factory=set)
+    _spared_until: dict[Endpoint, float] = field(default_factory=dict)
     _protocol_known_until: float = 0.0
-    _forwards_from: float = 0.0
 
-    @property
-    def has_protocol_3(self) -> bool:
-        """Whether the user or any node has said that it is agreed. It stays true."""
-        return self.expects_protocol_3 or bool(self.reporters.members)
+    def keep_until_closed(self, task: asyncio.Task[Any]) -> None:
+        """Adds a task to `tasks`. All its callers may go away before it ends."""
+        self.tasks.add(task)
+        task.add_done_callback(self.tasks.discard)
+        task.add_done_callback(lambda it: it.cancelled() or it.exception())
 
     def knows_protocol(self) -> bool:
         """Returns whether `has_protocol_3` needs no question."""
         return self.has_protocol_3 or monotonic() < self._protocol_known_until
 
-    def note_protocol(self, source: Endpoint, record: bytes, *, is_believed: bool = False) -> None:
-        """Takes a node's record of the protocol. Its denial counts only if it `is_believed`."""
+    def note_protocol(self, record: bytes) -> None:
+        """Takes a node's record of the protocol."""
         if record and Protocol.decode(record).version >= 3:  # noqa: PLR2004
-            self.note_reporter(source)
-        if is_believed:
-            self._protocol_known_until = monotonic() + _PROTOCOL_SECONDS
+            self.has_protocol_3 = True
 
-    def note_reporter(self, source: Endpoint) -> None:
-        """Notes that a node has told of protocol 3, or of a private series."""
-        self.reporters.add(self.member_of(source))
+    def believe_protocol(self) -> None:
+        """Has `has_protocol_3` count for a minute, also if it is false."""
+        self._protocol_known_until = monotonic() + _PROTOCOL_SECONDS
 
-    def keep_reporters_beside(self, path: Path, *, discovers: bool = True) -> None:
-        """Shares the reporters with earlier and later processes."""
-        askable = {*map(self.member_of, self.nodes.endpoints)}
-        self.reporters.keep_beside(path, self.chain_id, askable, discovers=discovers)
-
-    def forward_through(self, endpoint: Endpoint) -> None:
-        """Has a node that has just denied protocol 3 get the transactions, if it is the own one."""
-        is_wanted = not self.has_protocol_3 and monotonic() >= self._forwards_from
-        self.own_forwards = is_wanted and self.is_own(endpoint)
-        if self.own_forwards and not self.nodes.is_named:
-            self.nodes.move_to(endpoint)  # another would have to catch up before each read
-
-    def note_left(self, endpoint: Endpoint) -> None:
-        """Notes a node that failed a transaction, or is late. It may still answer questions."""
-        if self.is_own(endpoint):
-            self.own_forwards, self._forwards_from = False, monotonic() + _LEFT_SECONDS
+    def check_private_write(self) -> None:
+        """Raises PRIVACY_NEEDS_TLS if nodes would refuse a private write."""
+        if not self.takes_private_writes:
+            raise LedgerError(Code.PRIVACY_NEEDS_TLS)
 
     def is_own(self, endpoint: Endpoint) -> bool:
         """Returns whether a node belongs to the member of this client's identity."""
-        return self.identity is not None and self.member_of(endpoint) == self.identity.member
+        return self.identity is not None and self.nodes.member_of(endpoint) == self.identity.member
 
-    def member_of(self, endpoint: Endpoint) -> str:
-        """Returns a node's member, or its address if that is not known."""
-        address = endpoint.address
-        return names.owner_of(endpoint.node_id) or self.owners.get(address, address)
+    def trusts(self, endpoint: Endpoint) -> bool:
+        """Returns whether a node may see any value, and is believed about what is private.
+
+        A client without a profile has chosen not to authenticate nodes, so it cannot tell them
+        apart. It reaches only a devnet without TLS, which takes no private writes.
+        """
+        if self.profile is None or self.is_own(endpoint):
+            return True
+        return self.nodes.member_of(endpoint) in self.profile.trust
+
+    def spare(self, endpoint: Endpoint) -> None:
+        """Notes that a node has failed, or is late."""
+        self._spared_until[endpoint] = monotonic() + _SPARED_SECONDS
+
+    def spares(self, endpoint: Endpoint) -> bool:
+        """Returns whether a node has just failed."""
+        return self._spared_until.get(endpoint, 0.0) > monotonic()
 
     def seconds(self, timeout_seconds: float | None) -> float:
         """Returns a call's own timeout, or else the default."""
@@ -261,17 +243,15 @@ class Session:
             executed = await confirmed_height(self.nodes, _executed, LATE_SECONDS)
             self.seen.prove(min(claimed, executed))
         if self.seen.height == claimed:  # otherwise a block arrived after the answer
-            others = len(self.nodes.owners) - 1  # besides the member that claimed more
-            self.seen.doubt(self.nodes.owner(node), newest, min(self.nodes.needed, others))
+            others = len(self.nodes.members) - 1  # besides the member that claimed more
+            member = self.nodes.member_of(node.endpoint)
+            self.seen.doubt(member, newest, min(self.nodes.needed, others))
 
     def note(self, receipt: TransactionReceipt | None, node: RemoteNode) -> None:
         """Records that `node` has executed the receipt's block, and that this client saw it."""
         if receipt is not None:
             self.seen.claim(receipt.height, node.endpoint)
             self.nodes.note_reached(node, receipt.height)
-        is_forgetful = self.reporters.is_unsaved and not self.expects_protocol_3
-        if is_forgetful and not all(map(self.is_own, self.nodes.endpoints)):
-            self.reporters.warn()  # here, since it does not concern a client that only reads
 
 
 async def _executed(node: RemoteNode, seconds: float) -> tuple[int, None]:

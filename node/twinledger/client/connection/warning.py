@@ -11,11 +11,9 @@ from twinledger.inputs.findings import Finding
 
 _REMEMBERED_MAX: Final = 1024
 _NEVER_RAISED: Final = frozenset(
-    {"PRIVACY_UNCONFIRMED", "READER_LEFT_OUT", "SENSOR_UNCERTAIN", "SERIES_STAYS", "STILL_STORED"}
+    {"READER_LEFT_OUT", "SENSOR_UNCERTAIN", "SERIES_STAYS", "STILL_STORED"}
 )
 """Correct programs meet these, as when they share a value first and grant the right next."""
-_OF_THE_CLIENT: Final = "PRIVACY_UNCONFIRMED"
-"""It comes only once, and when samples are already leaving, so no plan may keep or drop it."""
 _NOT_THE_CALLER: Final = frozenset({"twinledger", "asyncio", "contextlib"})
 
 
@@ -40,7 +38,6 @@ class _Line(NamedTuple):
 
 _waiting_line: Final = ContextVar[_Line | None]("waiting_line", default=None)
 _receiver: Final = ContextVar[Callable[[Finding], None] | None]("receiver", default=None)
-_display: Final = ContextVar[Callable[[Finding], None] | None]("display", default=None)
 _registry: Final[dict[Any, Any]] = {}
 """What Python has displayed. Its own registries never forget, and our texts name twins."""
 
@@ -48,7 +45,7 @@ _registry: Final[dict[Any, Any]] = {}
 def warn(findings: Iterable[Finding], *, may_raise: bool = True) -> None:
     """Issues each finding as a `LedgerWarning`, at the line of the program that called the SDK."""
     for text in findings:
-        if receive := (_display if text.code == _OF_THE_CLIENT else _receiver).get():
+        if receive := _receiver.get():
             receive(text)
             continue
         if len(_registry) > _REMEMBERED_MAX:
@@ -70,13 +67,6 @@ def redirected(receive: Callable[[Finding], None]) -> Iterator[None]:
         yield
     finally:
         _receiver.reset(token)
-
-
-@contextmanager
-def displayed_by(display: Callable[[Finding], None]) -> Iterator[None]:
-    """Does the same for a function that shows them to the user. It also gets the client's own."""
-    with _display.set(display), redirected(display):
-        yield
 
 
 @contextmanager

@@ -312,7 +312,7 @@ class Contents:
         """
         try:
             twin = (
-                await own_twin(self._opener.holders, twin_id, timeout_seconds)
+                await own_twin(self._opener.holders, twin_id)
                 or await certified_twin(self._session, self._reads, twin_id, timeout_seconds)
                 or await PlainReads(self._session).twin(twin_id, timeout_seconds)
             )
@@ -498,7 +498,7 @@ class Contents:
         """Returns the newest twin. An erasure must not have to wait for other members to sign."""
         return (
             await certified_twin(self._session, self._reads, twin_id, seconds)
-            or await own_twin(self._opener.holders, twin_id, seconds)
+            or await own_twin(self._opener.holders, twin_id)
             or await self._twin(twin_id, seconds)
         )
 

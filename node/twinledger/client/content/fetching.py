@@ -53,7 +53,7 @@ class Download:
         self._patience.note_progress()
         while True:
             failures, start, refusal = list(lies.values()), index, None
-            nodes = await self._holders.nodes(self._members, self._patience.seconds)
+            nodes = self._holders.nodes(self._members)
             for node in [each for each in nodes if each not in lies]:
                 if refusal and not self._holders.is_own(node):
                     break

@@ -16,7 +16,6 @@ from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import PrivatePaths, private_paths_of
 from twinledger.client.proofs import Proof, with_opening
 from twinledger.client.reading.holders import Holders, Patience, most_telling
-from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.ledger import canonical, names
@@ -60,10 +59,10 @@ class Opener:
         private: The private properties that it has come across.
     """
 
-    def __init__(self, session: Session, reads: Reads) -> None:
+    def __init__(self, session: Session) -> None:
         self._session = session
-        self.holders: Holders = Holders(session, reads)
-        self.private: PrivatePaths = PrivatePaths(session.public_paths)
+        self.holders: Holders = Holders(session)
+        self.private: PrivatePaths = PrivatePaths()
 
     def note(self, twin: Twin) -> None:
         """Remembers which of a twin's properties are private."""
@@ -165,7 +164,7 @@ class Opener:
         """Asks the own member's nodes, and then other holders for what is still missing."""
         search.failures = {each: [] for each in search.pending}
         members = frozenset[str]().union(*search.pending.values())
-        for node in await self.holders.nodes(members, patience.remaining):
+        for node in self.holders.nodes(members):
             is_own, member = self.holders.is_own(node), self.holders.member(node)
             rest = [
                 key

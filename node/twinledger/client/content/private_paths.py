@@ -1,13 +1,12 @@
 """Remembers which properties are private, so that a forgotten `readers=` discloses nothing.
 
 A node refuses a plain value for a private path (``sending.disclosure``). What a client has seen to
-be private, it refuses itself, since nodes of release 1.1.0 let an erased path be published.
+be private, it refuses itself, also after another member has made that path public.
 """
 
 from collections.abc import Iterable
 from typing import Final
 
-from twinledger.client.connection.public_paths import PublicPaths
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Change
 from twinledger.client.reading.holders import Holders
@@ -62,7 +61,7 @@ def has_private_name(twin: Twin, series: str) -> bool:
     return any(overlap(path, each.path) for path in paths for each in twin.contents)
 
 
-async def own_twin(holders: Holders, twin_id: str, seconds: float | None) -> Twin | None:
+async def own_twin(holders: Holders, twin_id: str) -> Twin | None:
     """Returns the newest twin as the own member's node reports it; None if that does not answer.
 
     That node gets this member's content anyway. Another could deny that a path is private, even
@@ -71,7 +70,7 @@ async def own_twin(holders: Holders, twin_id: str, seconds: float | None) -> Twi
     Raises:
         LedgerError: TWIN_NOT_FOUND.
     """
-    for node in await holders.nodes((), seconds):
+    for node in holders.nodes(()):
         try:
             newest = await node.ledger.GetReadHeight(GetReadHeightRequest(), timeout=_PROOF_SECONDS)
             request = GetTwinRequest(twin_id=twin_id, min_height=newest.height)
@@ -102,17 +101,13 @@ async def certified_twin(
 class PrivatePaths:
     """The private properties that one client has read or written."""
 
-    def __init__(self, public: PublicPaths) -> None:
-        """`public` forgets a twin when one of its paths is found to be private."""
-        self._public = public
+    def __init__(self) -> None:
         self._by_twin: dict[str, set[str]] = {}
 
     def note(self, twin_id: str, paths: Iterable[str], instead_of: Iterable[str] = ()) -> None:
         """Adds private paths of a twin, after forgetting those in `instead_of`."""
         known = self._by_twin.pop(twin_id, set())
         private = {path for path in paths if not is_file(path)}
-        if not private <= known:
-            self._public.forget(twin_id)
         known = known.difference(instead_of) | private
         if known:
             self._by_twin[twin_id] = known

@@ -70,7 +70,7 @@ class SeriesInquiry:
         request = GetCollectionStatusRequest(
             collection=collection, twin_id=self.twin.id, min_height=self.twin.height
         )
-        for node in await self.holders.nodes(words, None):
+        for node in self.holders.nodes(words):
             if (relay := self.holders.member(node)) not in words:
                 continue
             try:

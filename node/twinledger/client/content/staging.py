@@ -245,6 +245,7 @@ class Stager:
     async def stage(self, twin_id: str, sources: Sequence[Source], terms: Terms) -> list[Operation]:
         """Stages each source, and returns their operations. The first has the expected version."""
         refuse_if_asking("it would hold a private value or a file")
+        self._session.check_private_write()
         author, chain_id = self._author(), self._session.chain_id
         named = await self.readers(terms.readers)
         twin = await self._twin(names.twin_id(twin_id), terms.timeout_seconds)
@@ -354,7 +355,7 @@ class Stager:
     async def _twin(self, twin_id: str, seconds: float | None) -> Twin | None:
         """Returns the newest twin, or None. A device may write what it may not read."""
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-            if twin := await own_twin(self._holders, twin_id, seconds):
+            if twin := await own_twin(self._holders, twin_id):
                 return twin
             await self._session.linearize(seconds)
             return await self._reads.twin(twin_id, seconds)
@@ -415,7 +416,7 @@ class _Upload:
                     raise min(failures, key=lambda each: each.code is Code.CONNECTION_LOST)
 
     async def _own_nodes(self) -> list[RemoteNode]:
-        nodes = await self._holders.nodes((), self._terms.timeout_seconds)
+        nodes = self._holders.nodes(())
         if not nodes:
             detail = f"content goes only to a node of {self._holders.own}; this client knows none"
             raise LedgerError(Code.NO_SUCH_NODE, detail)

@@ -66,7 +66,7 @@ class Inquiry:
             twin_id=self._twin.id, path=self._content.path, min_height=self._twin.height
         )
         failures = []
-        for node in await holders.nodes(keepers, timeout_seconds) or [self._session.nodes.current]:
+        for node in holders.nodes(keepers) or [self._session.nodes.current]:
             try:
                 seconds = min(ATTEMPT_SECONDS, patience.remaining)
                 response = await node.content.GetContentStatus(request, timeout=seconds)

@@ -85,7 +85,7 @@ class Pipeline:
         refuse_if_asking("it sends many transactions")
         self._session = session = writer.session
         self._writer = writer
-        self._sender = Sender(session)
+        self._sender = Sender(session, like=writer.sender)
         """Only sends again what `add` was given, which no other sender must count as new."""
         self._drafted: set[bytes] = set()
         """The ids of the transactions from `draft`. Only they may be signed in another form."""
@@ -110,8 +110,6 @@ class Pipeline:
         self._broken: BaseException | None = None
         self._last_failure = LedgerError(Code.CONNECTION_LOST, "no node answered")
         self._probing = False
-        self._forwarder: RemoteNode | None = None
-        """The own member's node, once the pipeline has moved there to save questions."""
         self._node: RemoteNode | None = None
         """The node that transactions are sent to; None between two nodes."""
         self._node_left = asyncio.Event()
@@ -400,21 +398,18 @@ class Pipeline:
     async def _run(self) -> None:
         """Sends everything without a result to one node, and to the next when that one is left."""
         pauses = Pauses(self._session.nodes)
-        moved_to = None
         while True:
-            node = self._node = moved_to or self._refusals.next()
-            settled, had_moved = self._window.settled, bool(self._forwarder)
+            node = self._node = self._sender.disclosure.forwarder() or self._refusals.next()
+            settled = self._window.settled
             self._node_left.clear()
             for item in self._window.unsettled.values():
                 self._send(item)
             await self._node_left.wait()
             self._withdraw_all()
-            if moved_to := None if had_moved else self._forwarder:
-                continue
             self._refusals.note(node, self._last_failure)
             if self._window.settled > settled:
                 pauses.reset()
-            self._session.note_left(node.endpoint)
+            self._session.spare(node.endpoint)
             self._session.nodes.demote(node)
             await asyncio.sleep(pauses.next(self._last_failure))
 
@@ -454,16 +449,12 @@ class Pipeline:
             items = unasked[:_ASKED_AT_ONCE]
             transactions = [item.transaction for item in items]
             try:
-                allowed = await self._sender.disclosure.allowed(node, transactions, ATTEMPT_SECONDS)
+                allowed = await self._sender.disclosure.allowed(transactions, ATTEMPT_SECONDS)
             except LedgerError as failure:
                 if unasked is self._unasked:
                     self._leave_node(failure)
                 return
             if unasked is not self._unasked or self._node is None:
-                return
-            if not self._forwarder and (own := self._sender.disclosure.forwarder(node)):
-                self._forwarder, self._node = own, None
-                self._node_left.set()
                 return
             del unasked[: len(items)]
             for item, is_allowed in zip(items, allowed, strict=True):

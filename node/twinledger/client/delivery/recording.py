@@ -35,7 +35,6 @@ from twinledger.client.samples import (
     checked_samples,
 )
 from twinledger.client.sending.asking import current_adapter, refuse_if_asking
-from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
 from twinledger.client.sending.trusted import has_private_series
@@ -185,11 +184,10 @@ class Recorder(Courier):
 
     async def _intended(self, runs: list[Run]) -> list[Run]:
         """Returns public samples, without those that may be public by an oversight."""
-        question = self._session, [it[:2] for it in runs], self._timeout_seconds
-        if self._receipts is not None:
-            await oversights.check_call(*question)
+        if self._receipts is not None:  # a call is refused as a whole
             return runs
-        refused = await oversights.check_stream(*question)
+        series = [each[:2] for each in runs]
+        refused = await oversights.refused_series(self._session, series, self._timeout_seconds)
         self._rejected += [Unrecorded(*it[:3], refused[it[:2]]) for it in runs if it[:2] in refused]
         return [it for it in runs if it[:2] not in refused]
 
@@ -264,10 +262,8 @@ class Recorder(Courier):
         """Sends these public samples, and the private ones that `route` has kept."""
         for part in readings(samples) if one_by_one else [samples]:
             self.enqueue({twin_id: part})
-        first = {series for _, series in times_of(self._queue[0])} if self._queue else set()
-        later = [(twin_id, SERIES + it) for it in samples if samples[it] and it not in first]
         try:
-            await self._writer.sender.disclosure.check_series(later, self._timeout_seconds)
+            await self._check_later_series()
             await self._writer.planner.history.check(self._transactions(), self._timeout_seconds)
         except LedgerError as error:
             raise self.give_up(error) from error
@@ -280,6 +276,15 @@ class Recorder(Courier):
             await self._deliver_all()
         except LedgerError as error:
             raise self.give_up(error) from error
+
+    async def _check_later_series(self) -> None:
+        """Raises if nodes would refuse a series of a call after they have taken others."""
+        series = [each for load in self._queue for each in times_of(load)]
+        later = set(series).difference(times_of(self._queue[0])) if self._queue else set()
+        if later:
+            refused = await oversights.refused_series(self._session, later, self._timeout_seconds)
+            if refused:
+                raise refused[min(refused)]
 
     async def hold_back_history(self, old_before_us: int) -> None:
         """Rejects the old samples of each twin on which they would command a machine."""

@@ -53,7 +53,7 @@ async def write_fhir(export: DocumentExport) -> None:
         detail = "end the name in .json for a FHIR bundle, or in .ndjson for a resource a line"
         raise LedgerError(Code.BAD_REQUEST, detail)
     output, is_bundle, count = export.output, export.suffix == ".json", 0
-    holders, sources = Holders(export.session, export.reads), dict[str, str]()
+    holders, sources = Holders(export.session), dict[str, str]()
     output.has_private_samples, used = True, set[str]()
     with output.path.open("w", encoding="utf-8", newline="\n") as file:
         file.write(_BUNDLE * is_bundle)

@@ -45,7 +45,7 @@ from twinledger.client.delivery.pipeline import Pipeline as Pipeline
 from twinledger.client.delivery.pipeline import results_of as results_of
 from twinledger.client.delivery.private.committing import is_committed as is_committed
 from twinledger.client.delivery.private.courier import PrivateCourier as PrivateCourier
-from twinledger.client.delivery.private.oversights import check_stream as check_stream
+from twinledger.client.delivery.private.oversights import refused_series as refused_series
 from twinledger.client.delivery.private.single import PrivateWrite as PrivateWrite
 from twinledger.client.delivery.recording import readings as readings
 from twinledger.client.importing.plan import Choices as Choices
@@ -96,12 +96,13 @@ from twinledger.client.sending.consent import OLD_US as OLD_US
 from twinledger.client.sending.consent import Consent as Consent
 from twinledger.client.sending.consent import consenting as consenting
 from twinledger.client.sending.consent import current_consent as current_consent
-from twinledger.client.sending.disclosure import SERIES as SERIES
-from twinledger.client.sending.disclosure import PlainValues as PlainValues
-from twinledger.client.sending.disclosure import TwinPath as TwinPath
 from twinledger.client.sending.guards import check_operations as check_operations
 from twinledger.client.sending.packing import Cost as Cost
 from twinledger.client.sending.packing import Room as Room
+from twinledger.client.sending.path_checks import private_names as private_names
+from twinledger.client.sending.plain_values import SERIES as SERIES
+from twinledger.client.sending.plain_values import PlainValues as PlainValues
+from twinledger.client.sending.plain_values import TwinPath as TwinPath
 from twinledger.client.sending.sender import Sender as Sender
 from twinledger.client.sending.sender import receipt_of as receipt_of
 from twinledger.client.sending.signing import Draft as Draft

@@ -15,8 +15,8 @@ from twinledger.client.plans.times import (
     early_warning,
     stated_times,
 )
-from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.guards import LEAD_US_MAX, named_values, observed_us
+from twinledger.client.sending.plain_values import SERIES
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX
 from twinledger.ledger.untrusted import excerpt

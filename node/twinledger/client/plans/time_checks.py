@@ -28,7 +28,7 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.disclosure import SERIES
+from twinledger.client.sending.plain_values import SERIES
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred

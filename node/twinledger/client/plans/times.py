@@ -6,7 +6,7 @@ from itertools import pairwise
 from typing import Final, TypeAlias
 
 from twinledger.client.operations import Operation
-from twinledger.client.sending.disclosure import SERIES
+from twinledger.client.sending.plain_values import SERIES
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US

@@ -133,8 +133,7 @@ class TwinModels:
         """Reads the hints of twins, in one question with those of concurrent calls."""
         if self._next is None:
             self._next = set(), asyncio.create_task(self._look_up(is_thorough))
-            self._session.tasks.add(self._next[1])
-            self._next[1].add_done_callback(self._session.tasks.discard)
+            self._session.keep_until_closed(self._next[1])
         wanted, asking = self._next
         wanted.update(twin_ids)
         async with best_effort(self._session, seconds):

@@ -13,7 +13,6 @@ from twinledger.client.connection.failures import RETRYABLE, FinalStatus
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.holders import Holders, Patience, next_message
-from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.trusted import trusted_answers
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.content.header import CHUNK_BYTES
@@ -40,9 +39,9 @@ _FAULTS_OF_ONE_NODE: Final = RETRYABLE | {
 class SegmentTransport:
     """One client's calls about files. A timeout limits how long a transfer may stand still."""
 
-    def __init__(self, session: Session, reads: Reads) -> None:
+    def __init__(self, session: Session) -> None:
         self._session = session
-        self._holders = Holders(session, reads)
+        self._holders = Holders(session)
 
     async def stage(
         self,
@@ -73,10 +72,10 @@ class SegmentTransport:
         start.start.size, start.start.expires_at_us = source.seek(0, SEEK_END), expires_at_us
         if isinstance(operation, SealDay):  # it may hold what the other holders have lost
             start.start.seal.CopyFrom(operation)
-            nodes = await self._own_nodes()
+            nodes = self._own_nodes()
         else:
             start.start.segment.CopyFrom(operation)
-            nodes = await self.nodes_of(readers, timeout_seconds)
+            nodes = self.nodes_of(readers)
         patience = Patience(self._session, timeout_seconds)
 
         async def upload(node: RemoteNode) -> None:
@@ -149,7 +148,7 @@ class SegmentTransport:
             mirror=mirror,
         )
         most, size = erased_limits(SEAL if request.seal else SEGMENT).file_bytes, 0
-        nodes = await self._own_nodes()
+        nodes = self._own_nodes()
         for node in nodes:
             call = node.segments.ReadSegment(request)
             try:
@@ -177,7 +176,7 @@ class SegmentTransport:
             mirror=mirror, height=height, time_us=time_us, retired=retired
         )
         times_us, failures = [], []
-        for node in await self._own_nodes():
+        for node in self._own_nodes():
             try:
                 answer = await node.segments.ConfirmErasures(request, timeout=ATTEMPT_SECONDS)
                 times_us.append(answer.time_us)
@@ -187,19 +186,19 @@ class SegmentTransport:
             raise failures[0]
         return min(times_us)
 
-    async def nodes_of(self, readers: Sequence[str], seconds: float | None) -> list[RemoteNode]:
+    def nodes_of(self, readers: Sequence[str]) -> list[RemoteNode]:
         """Returns the known nodes of the readers' members, the own first; raises NO_SUCH_NODE."""
         members = set[str](holders_of(each for each in readers if each != EVERY_MEMBER))
         if EVERY_MEMBER in readers:
             members = {self._holders.own, *members}
-        nodes = await self._holders.nodes(members, seconds)
+        nodes = self._holders.nodes(members)
         if nodes := [each for each in nodes if self._holders.member(each) in members]:
             return nodes
         detail = f"the samples are only for {', '.join(sorted(members))}; this client knows none"
         raise LedgerError(Code.NO_SUCH_NODE, f"{detail} of their nodes")
 
-    async def _own_nodes(self) -> list[RemoteNode]:
-        return await self.nodes_of([f"member:{self._holders.own}"], None)
+    def _own_nodes(self) -> list[RemoteNode]:
+        return self.nodes_of([f"member:{self._holders.own}"])
 
     async def _page(
         self, collection: str, day: int, after: int, height: int
@@ -208,7 +207,7 @@ class SegmentTransport:
             collection=collection, day=day, after=after, min_height=height
         )
         return await self._first(
-            await self._own_nodes(),
+            self._own_nodes(),
             lambda node: node.segments.ListSegments(request, timeout=ATTEMPT_SECONDS),
             Patience(self._session, ATTEMPT_SECONDS),
         )

@@ -15,7 +15,6 @@ from twinledger.client.connection.failures import (
 )
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import HeldPath
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -38,10 +37,8 @@ _FINAL: Final = frozenset(
 class Holders:
     """The nodes that one client may ask about content."""
 
-    def __init__(self, session: Session, reads: Reads) -> None:
+    def __init__(self, session: Session) -> None:
         self._session = session
-        self._reads = reads
-        self._by_address: dict[str, str] = {}
 
     @property
     def own(self) -> str:
@@ -49,25 +46,19 @@ class Holders:
         return self._session.identity.member if self._session.identity else ""
 
     def member(self, node: RemoteNode) -> str:
-        """Returns a node's member, by the id that its pinned certificate belongs to."""
-        return names.owner_of(node.endpoint.node_id) or self._by_address.get(node.address, "")
+        """Returns a node's member."""
+        return self._session.nodes.member_of(node.endpoint)
 
-    async def nodes(self, members: Iterable[str], seconds: float | None) -> list[RemoteNode]:
+    def nodes(self, members: Iterable[str]) -> list[RemoteNode]:
         """Returns the known nodes of the own member, and then those of `members`."""
         nodes = [node for group in self._session.nodes.by_address() for node in group]
-        if any(
-            not each.endpoint.node_id and each.address not in self._by_address for each in nodes
-        ):
-            state = await self._reads.consortium(seconds, allow_uncertified=True)
-            self._by_address = {each.address: "" for each in nodes}
-            self._by_address |= {node.client_address: name for name, node in state.consortium.nodes}
         others = set(members) - {self.own}
         own = [each for each in nodes if self.is_own(each)]
         return own + [each for each in nodes if self.member(each) in others]
 
     def is_own(self, node: RemoteNode) -> bool:
         """Returns whether a node belongs to the member of this client's identity."""
-        return bool(self.own) and self.member(node) == self.own
+        return self._session.is_own(node.endpoint)
 
     def failure(self, node: RemoteNode, error: Exception) -> LedgerError:
         """Converts the error of a call, naming a node that sent something false.

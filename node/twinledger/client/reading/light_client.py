@@ -236,7 +236,7 @@ class LightClient:
             )
             values |= {each.key: each.value for each in answer.claim.values}
             height = answer.height
-            self.session.note_protocol(answer.source, values.get(PROTOCOL_KEY) or b"")
+            self.session.note_protocol(values.get(PROTOCOL_KEY) or b"")
         return values, height
 
     async def ask_several(

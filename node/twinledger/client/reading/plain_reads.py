@@ -374,7 +374,7 @@ async def get_transaction(
         if status.receipt is None:
             if status.stage not in _WITHOUT_RECEIPT:
                 raise LedgerError(Code.ANSWER_UNPROVEN, f"{status.stage} without a receipt")
-            stages[session.nodes.owner(node)] = status.stage
+            stages[session.nodes.member_of(node.endpoint)] = status.stage
             raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
         status = await prove_receipt(status, seconds)
         session.note(status.receipt, node)

@@ -7,5 +7,6 @@ never signed), ``signing`` (alone or in groups), ``disclosure`` (which node may 
 (from node to node) and ``packing`` (many operations into few transactions). ``consent`` holds the
 refusals that a call overrides, and ``asking`` whether it runs inside `ask_for`.
 
-``write_terms`` says which series are private and for whom, by the word of ``trusted`` nodes.
+``plain_values`` lists the paths of a transaction. ``path_checks`` says which of them are public,
+and ``write_terms`` which series are private and for whom, both by the word of ``trusted`` nodes.
 """

@@ -202,7 +202,7 @@ class Sender:
         ) -> TransactionStatus:
             nonlocal previous
             if previous and node is not previous:
-                self._session.note_left(previous.endpoint)
+                self._session.spare(previous.endpoint)
             previous = node
             if begun is None and not self.disclosure.is_allowed(node, transaction):
                 deadline = Deadline(seconds)
@@ -212,6 +212,7 @@ class Sender:
             status = status_of(transaction, message, wait)
             if prove_receipt is not None:
                 status = await prove_receipt(status, seconds)
+            self.disclosure.answered(node)
             return self._taken(status, node)
 
         first: Begun[TransactionStatus] | None = None
@@ -219,8 +220,8 @@ class Sender:
             spent = time.monotonic() - streamed.sent_at
             first = Begun(streamed.stream.node, partial(attempt, begun=streamed), spent)
             seconds -= spent
-        elif not refused and (own := self.disclosure.forwarder()):
-            first = Begun(own, attempt, 0.0)
+        elif not refused and (forwarder := self.disclosure.forwarder()):
+            first = Begun(forwarder, attempt, 0.0)
         attempts = self._session.attempts(seconds)
         if refused:
             by, refusal = refused

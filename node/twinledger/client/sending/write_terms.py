@@ -10,24 +10,14 @@ from functools import lru_cache, partial
 from itertools import zip_longest
 from typing import Final, NamedTuple, TypeAlias
 
-import grpc
-
-from twinledger.client.connection.failures import RETRYABLE, from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.sending.trusted import (
-    is_protocol_3_confirmed,
-    trusted_answers,
-)
+from twinledger.client.sending.trusted import trusted_answers
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.twins.private.collections import EVERY_MEMBER, collection_id, first_kept_day
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import write_terms_pb2 as pb
-from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
-from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest, SimulateRequest
-from twinledger.v1.operation_pb2 import Operation
-from twinledger.v1.telemetry_pb2 import Batch, Record
 
 Wanted: TypeAlias = Mapping[str, Collection[str]]
 """The names of some series, by twin."""
@@ -89,7 +79,6 @@ class SeriesTerms:
     manages: bool
     restricted: bool
     has_public: bool
-    resembles: str
     gone_us: tuple[int, ...]
     first_legs: tuple[Binding, ...] = ()
     """The writable bindings with `custodians` that may begin before the first hand-over."""
@@ -98,6 +87,11 @@ class SeriesTerms:
     def latest(self) -> Binding | None:
         """The current binding, or else the one that was current last."""
         return max(reversed(self.bindings), key=lambda each: each.to_us, default=None)
+
+    @property
+    def is_new_and_public(self) -> bool:
+        """Whether a sample without readers would begin it in public. It must be read with binds."""
+        return bool(self.next and self.next.owner and not (self.is_private or self.has_public))
 
     @property
     def is_erased(self) -> bool:
@@ -130,7 +124,7 @@ def _series_terms(name: str, raw: bytes) -> SeriesTerms:
     it = pb.SeriesWriteTerms.FromString(raw)
     bindings = tuple(Binding.of(*each) for each in enumerate(it.bindings))
     following = Binding.of(len(bindings), it.next) if it.HasField("next") else None
-    standing = it.manages, it.restricted, it.has_public, it.resembles, tuple(it.gone_us)
+    standing = it.manages, it.restricted, it.has_public, tuple(it.gone_us)
     own = (each for each in bindings if each.named and not (each.sold or each.closed))
     cuts_us = {each.to_us for each in own if each.from_us < each.to_us}
     writable = (each for each in bindings if not (each.closed or each.refusal))
@@ -152,7 +146,7 @@ class KnownTerms:
 
     Attributes:
         twins: The terms by twin. They hold until the next `refresh`.
-        height: Their height; 0 if they are good only for sending in public.
+        height: Their height.
         time_us: The earliest time of the next block.
         subjects: The readers that would stand for the writer.
         models: The registered models that the terms name.
@@ -168,13 +162,8 @@ class KnownTerms:
         *,
         binds: bool = False,
         corrects: bool = False,
-        recipient: RemoteNode | None = None,
     ) -> None:
-        """With a `recipient`, the terms only decide whether it gets public samples."""
-        self._session, self._seconds, self._recipient = session, seconds, recipient
-        self._for_public = False
-        self._is_doubtful = False
-        """Whether an answer may be one member's word. No later `refresh` builds on it."""
+        self._session, self._seconds = session, seconds
         self._question = pb.GetWriteTermsRequest(
             binds=binds, corrects=corrects, co_authors=co_authors
         )
@@ -191,23 +180,10 @@ class KnownTerms:
         self._collections = set[str]()
         self._count = 0
 
-    async def refresh(self, wanted: Wanted, *, for_public: bool = False) -> None:
-        """Has the terms of some series include all that was acknowledged before.
-
-        `for_public` says that the caller sends in public whatever is not private. A lone word can
-        then be enough, if it makes all of the series public.
-        """
-        self._for_public = for_public
-        await self._read(wanted)
-        if self._is_doubtful and not self._recipient:
-            terms = (self.twins[it].series[name] for it in wanted for name in wanted[it])
-            if any(each.is_private or each.bindings for each in terms):
-                await self.refresh(wanted)
-
-    async def _read(self, wanted: Wanted) -> None:
-        if self._is_doubtful or self._count > _SERIES_MAX:
+    async def refresh(self, wanted: Wanted) -> None:
+        """Has the terms of some series include all that was acknowledged before."""
+        if self._count > _SERIES_MAX:
             self._forget_all()
-            self._is_doubtful = False
         for twin_id, name in self.unsettled:
             if twin := self.twins.get(twin_id):
                 twin.series.pop(name, None)
@@ -264,16 +240,9 @@ class KnownTerms:
     ) -> pb.GetWriteTermsResponse:
         request = pb.GetWriteTermsRequest(twins=twins, collections=collections, since=self.height)
         request.MergeFrom(self._question)
-
-        answers = await trusted_answers(
-            self._session,
-            partial(self._answer_of, request),
-            self._substance,
-            self._seconds,
-            takes_lone_word=self._for_public,
-            recipient=self._recipient,
-        )
-        answers[0].height = 0 if self._is_doubtful else min(each.height for each in answers)
+        ask = partial(self._answer_of, request)
+        answers = await trusted_answers(self._session, ask, _substance, self._seconds)
+        answers[0].height = min(each.height for each in answers)
         answers[0].time_us = min(each.time_us for each in answers)
         return answers[0]
 
@@ -281,29 +250,10 @@ class KnownTerms:
         self, request: pb.GetWriteTermsRequest, node: RemoteNode, seconds: float
     ) -> pb.GetWriteTermsResponse:
         sizes = [len(each.series) for each in request.twins]
-        self._is_doubtful |= self._for_public and not is_protocol_3_confirmed(self._session)
-        try:
-            answer = await node.segments.GetWriteTerms(request, timeout=seconds)
-        except grpc.aio.AioRpcError as error:
-            if not (self._is_doubtful and error.code() is grpc.StatusCode.UNIMPLEMENTED):
-                raise
-            # Its release stops before protocol 3 begins. So if it keeps up, all series are public.
-            newest = await node.ledger.GetReadHeight(GetReadHeightRequest(), timeout=seconds)
-            await node.ledger.GetHead(GetHeadRequest(min_height=newest.height), timeout=seconds)
-            twins = [pb.TwinWriteTerms(series=[pb.SeriesWriteTerms()] * each) for each in sizes]
-            return pb.GetWriteTermsResponse(twins=twins)
+        answer = await node.segments.GetWriteTerms(request, timeout=seconds)
         if answer.height < self.height or sizes != [len(each.series) for each in answer.twins]:
             raise LedgerError(Code.ANSWER_UNPROVEN, "the terms do not match the question")
-        if _shows_private_series(answer):
-            self._session.note_reporter(node.endpoint)
         return answer
-
-    def _substance(self, answer: pb.GetWriteTermsResponse) -> bytes:
-        if self._is_doubtful and not _shows_private_series(answer):
-            return b""  # so that nodes of all releases agree
-        copy = pb.GetWriteTermsResponse.FromString(answer.SerializeToString())
-        copy.height = copy.time_us = 0
-        return copy.SerializeToString()
 
     def _note(self, named: pb.NamedSeries, answer: pb.TwinWriteTerms) -> None:
         twin = self.twins.setdefault(twin_id := named.twin_id, KnownTwin())
@@ -321,65 +271,19 @@ class KnownTerms:
                 self._count += 1
 
 
-def _shows_private_series(answer: pb.GetWriteTermsResponse) -> bool:
-    return any(
-        twin.number or any(it.is_private or it.bindings or it.resembles for it in twin.series)
-        for twin in answer.twins
-    )
+def _substance(answer: pb.GetWriteTermsResponse) -> bytes:
+    copy = pb.GetWriteTermsResponse.FromString(answer.SerializeToString())
+    copy.height = copy.time_us = 0
+    return copy.SerializeToString()
 
 
 async def private_among(
-    session: Session,
-    series: Collection[tuple[str, str]],
-    seconds: float | None,
-    recipient: RemoteNode | None = None,
+    session: Session, series: Collection[tuple[str, str]], seconds: float | None
 ) -> set[tuple[str, str]]:
     """Returns those of some series, each with its twin, that take no public samples."""
-    known = KnownTerms(session, seconds, recipient=recipient)
-    await known.refresh(by_twin(series), for_public=True)
+    known = KnownTerms(session, seconds)
+    await known.refresh(by_twin(series))
     return {it for it in series if known.twins[it[0]].series[it[1]].is_private}
-
-
-async def stay_public(
-    session: Session,
-    operations: Sequence[Operation],
-    series: Collection[tuple[str, str]],
-    seconds: float | None,
-    recipient: RemoteNode,
-) -> bool:
-    """Returns whether series take a public zero after operations, whose values are left out."""
-    trial = [Operation.FromString(each.SerializeToString()) for each in operations]
-    for each in trial:
-        if (kind := each.WhichOneof("kind")) in ("create_twin", "migrate_twin"):
-            getattr(each, kind).ClearField("changes")
-    for twin_id, names in by_twin(series).items():
-        zeros = [Batch(series=name, times_us=[1], ints=[0]) for name in names]
-        trial.append(Operation(record=Record(twin_id=twin_id, batches=zeros)))
-    request = SimulateRequest(operations=[it.SerializeToString() for it in trial], is_public=True)
-
-    binds = any(it.HasField("bind_series") or it.HasField("set_private_model") for it in trial)
-
-    async def code_of(node: RemoteNode, seconds: float) -> str:
-        try:
-            code = (await node.ledger.Simulate(request, timeout=seconds)).receipt.code
-        except grpc.aio.AioRpcError as error:
-            if (code := from_answer(error, node.address).code) in RETRYABLE:
-                raise
-        if code == Code.SERIES_IS_PRIVATE:
-            session.note_reporter(node.endpoint)
-        if not code:
-            return code
-        # It may have failed for want of its values. The ledger can still rule out a private series.
-        now = await node.consortium.GetConsortium(GetConsortiumRequest(), timeout=seconds)
-        session.note_protocol(node.endpoint, now.protocol)
-        is_reported = session.member_of(node.endpoint) in session.reporters.members
-        has_3 = is_reported or is_protocol_3_confirmed(session)
-        return code if has_3 and (binds or not now.lacks_private_models) else ""
-
-    codes = await trusted_answers(
-        session, code_of, str.encode, seconds, takes_lone_word=True, recipient=recipient
-    )
-    return not any(codes)
 
 
 def by_twin(series: Collection[tuple[str, str]]) -> Wanted:

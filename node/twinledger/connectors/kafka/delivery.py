@@ -11,7 +11,7 @@ from functools import cache
 from typing import Final
 
 from twinledger.client import Ledger, WritePlan
-from twinledger.client.internal.connection import displayed_by
+from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.writing import (
     Privacy,
     PrivateCourier,
@@ -68,7 +68,7 @@ class Delivery(RowCourier):
             self._problems.report(f"topic {topic}", error)
         self._counts["rejected"] += len(batch.faults)
         with (
-            displayed_by(self._log_once),
+            redirected(self._log_once),
             consenting(options.public, ignore_rules=options.ignore_rules),
         ):
             await self._ledger.linearize()  # else a twin that was just made would count as missing

@@ -39,6 +39,12 @@ CLIENT: dict[Code, Entry] = {
         DOWN,
         waiting_helps=True,
     ),
+    Code.NODE_NOT_TRUSTED: Entry(
+        "Another member's node could get a private value by denying that it is private",
+        "Nothing was sent. Reach your own member's node, or name a member that may see all your"
+        ' values at the top of the profile: trust = ["MEMBER"].',
+        STATE,
+    ),
     Code.TLS_REQUIRED: Entry(
         "The node takes only encrypted connections (TLS), and this one is not",
         "Name a profile with the node's certificate instead of an address alone.",

@@ -11,6 +11,7 @@ from twinledger.ledger.catalogue.entry import (
     MISSING,
     STATE,
     Entry,
+    SpecialCase,
 )
 from twinledger.ledger.catalogue.steps import Step
 
@@ -61,11 +62,17 @@ CONTENT: dict[Code, Entry] = {
         STATE,
     ),
     Code.PROPERTY_IS_PRIVATE: Entry(
-        "The property is private, and cannot be changed in public",
+        "The write could publish a private value",
         "Set it for its readers, or use another name. --public, or the option public in a program,"
         " publishes a sample of that name, or a value for a path that was erased. If the"
         " transaction is in a block, every member can see its values.",
         STATE,
+        special_case=SpecialCase(
+            "new_name",
+            "is new, and its twin has private data",
+            "Check its name. To keep it private, name its readers (--for, readers). To show it to"
+            " every member for ever, declare it public (--public, public).",
+        ),
     ),
     Code.PROPERTY_IS_PUBLIC: Entry(
         "The property is public, and cannot be private as well",
@@ -92,6 +99,11 @@ HOLDERS: dict[Code, Entry] = {
         f"Try again later; {Step.CONTENT_STATUS} says which members have it.",
         DOWN,
         waiting_helps=True,
+    ),
+    Code.PRIVACY_NEEDS_TLS: Entry(
+        "These nodes run without TLS, so they could keep nothing private",
+        "For private values, files and series, start a devnet without --insecure.",
+        STATE,
     ),
     Code.CONTENT_LOST: Entry(
         "No member of the consortium has the private value or file any more",

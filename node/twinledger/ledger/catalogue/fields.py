@@ -63,9 +63,9 @@ SENTENCES: Final[Mapping[Code, tuple[str, ...]]] = {
     Code.MODEL_INVALID: ("in {model}, {part}: {problem}",),
     Code.MODEL_VIOLATION: _MISFITS,
     Code.PROPERTY_IS_PRIVATE: (
-        "the series {series} of {twin} has ",
+        "the series {series} of {twin} (?:has|is new)",
         "a private property lies at, above or below " + _PART,
-        _PART + " was private",
+        _PART + " (?:was private|is new)",
     ),
     Code.RULE_VIOLATED: (
         (

@@ -57,6 +57,7 @@ class Holdings:
     reads: ReadHeights
     clock: Clock
     threads: ReaderThreads
+    takes_private_writes: bool = True
     alarms: ContentAlarms = field(default_factory=ContentAlarms)
     damaged: set[Reference] = field(default_factory=set)
     """The versions that did not read back, and must be fetched again."""
@@ -96,6 +97,11 @@ class Holdings:
     ) -> Result:
         """Calls a function with a snapshot of the newest state, in the party's turn."""
         return await self.run(party, self._on_state, permit)
+
+    def check_private_write(self) -> None:
+        """Raises PRIVACY_NEEDS_TLS if this node takes no new content."""
+        if not self.takes_private_writes:
+            raise LedgerError(Code.PRIVACY_NEEDS_TLS)
 
     async def fresh(self, min_height: int = 0) -> int:
         """Waits until this node has executed all that was acknowledged before; returns its height.

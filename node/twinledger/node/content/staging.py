@@ -67,6 +67,7 @@ class Staging:
     ) -> AsyncGenerator[pb.StageContentResponse]:
         """Yields progress until `copies` holders have the content on disk; 0 is the default."""
         holdings, reference = self.holdings, self.staged.reference
+        holdings.check_private_write()
         await holdings.fresh()
         copies = wanted_copies(copies, await holdings.check(self.caller.sender, self._permit))
         item = await holdings.run(

@@ -7,6 +7,7 @@ Read in the order that a transaction travels:
 
 1. `submission` admits it, after `preparation` has parsed it and verified its signatures, and
    `screening` has found no private value in it. `lag` says when that needs a newer state.
+   `known_public` spares it the disk, and `creations` knows the twins that are about to exist.
    `deferring` keeps samples out of the blocks behind what may make them private.
 2. `pool` holds it; `fair_queue` shares the pool and the threads fairly.
 3. `proposer` forwards it to the leader, or puts it into a block.

@@ -17,8 +17,8 @@ from twinledger.ledger.names import Section
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.private_series_pb2 import SetPrivateModel
 
-_SECTIONS: Final = tuple(f"{each}/".encode() for each in Section)
-"""The path of a private property begins with one of these. A plain change has no such text."""
+_SECTIONS: Final = tuple(f"{each}/".encode() for each in (*Section, "file"))
+"""The path of a private property or a file begins with one of these. A plain change has none."""
 READERS: Final = (b"member:", b"identity:")
 """An operation that makes a series or a model private has one of these."""
 MODEL_TAG: Final = Operation(set_private_model=SetPrivateModel()).SerializeToString()[:-1]
@@ -29,7 +29,7 @@ _BYTES_MAX: Final = 32 << 10
 
 @dataclass(slots=True)
 class UnexecutedPuts:
-    """The transactions in the log that are not executed yet, and may put a private property.
+    """The transactions in the log that are not executed yet, and may put content.
 
     They are searched as bytes, which is cheap. A text that is there by chance only costs a wait.
     """

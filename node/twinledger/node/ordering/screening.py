@@ -1,17 +1,20 @@
-"""Keeps plain values of private properties out of blocks, and from other nodes.
+"""Keeps values that may be meant to be private out of blocks, and from other nodes.
 
 A transaction is *suspect* if it has a plain value at, above or below a path that is private, was
-erased, or is put by the transaction itself. So is one with a sample under such a name, unless it is
-declared public. A suspect is executed on an overlay. If that fails, it is refused with the code of
-the failure, whatever the fault is: a block would publish the value all the same. If it would take
-effect, it is admitted only if its writer means that (`exposure.undeclared_value`).
+erased, or is put by the transaction itself, or if it writes to a twin that neither exists nor is
+being created. Unless it is declared public, so is one with a sample under such a path's name, or
+with a new name on a twin that has private data.
 
-Nearly every twin has no content, and the node remembers that, so a plain write costs one lookup in
-a set. Only a suspect waits until the node has executed all that was acknowledged.
+A suspect is executed on an overlay. If that fails, it is refused with the code of the failure,
+whatever the fault is: a block would publish the value all the same. If it would take effect, it is
+admitted only if its writer means that (`exposure.undeclared_value`).
+
+Nearly every twin has no private data, and the node remembers that, so a plain write costs one
+lookup in a set. Only a suspect waits until the node has executed all that was acknowledged.
 
 A node that lags does not know every private path. Three things make up for that:
 
-* a value whose path is in an unexecuted block of the log is suspect too (`lag.UnexecutedPuts`);
+* a value is suspect if an unexecuted block of the log may make it so (`lag.UnexecutedPuts`);
 * after a change of leader, or a sign of missed blocks, the node passes nothing on until it has
   caught up and screened its pool again;
 * the leader, which knows every committed block, screens what is forwarded.
@@ -22,7 +25,7 @@ A node that lags does not know every private path. Three things make up for that
 import asyncio
 import itertools
 import time
-from collections.abc import Hashable, Sequence
+from collections.abc import Container, Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, cast
 
@@ -37,8 +40,16 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, Refusal
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.creations import (
+    Awaited,
+    Creations,
+    created_twins,
+    written_twin,
+    written_twins,
+)
 from twinledger.node.ordering.deferring import Deferring
 from twinledger.node.ordering.fair_queue import Account, Line
+from twinledger.node.ordering.known_public import KnownPublic
 from twinledger.node.ordering.lag import MODEL_TAG, READERS
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation, is_little
@@ -47,26 +58,25 @@ from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.series_screening import SeriesScreen
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
-from twinledger.twins import tallies
+from twinledger.twins import state_keys
 from twinledger.twins.operations.exposure import (
-    CARRIERS,
     PUBLIC_SALT,
-    SAMPLE_CARRIERS,
     PlainValue,
     PutPaths,
-    is_public,
+    has_private_data,
+    is_private,
+    is_published,
     kept_out,
-    meets_content,
     plain_samples,
     plain_values,
-    undeclared_detail,
+    undeclared_refusal,
     undeclared_value,
 )
+from twinledger.twins.operations.series_exposure import with_asked
 from twinledger.v1.content_pb2 import PutContent
 from twinledger.v1.operation_pb2 import AskApproval
+from twinledger.v1.private_series_pb2 import BindSeries, CommitSegment, SetPrivateModel
 
-_PLAIN_MAX: Final = 1 << 17
-"""The most twins and paths that are remembered to have no content."""
 _CATCH_UP_S: Final = 2.0
 _JUDGING_S: Final = 0.2
 """The processor time after which no further suspect of a batch is executed. They reach no block,
@@ -79,7 +89,7 @@ _FOR_NOW: Final = frozenset(
     {Code.NO_LEADER, Code.OVERLOADED, Code.HEIGHT_NOT_REACHED, Code.STOPPING}
 )
 """The refusals of a suspect that could not be judged."""
-_OF_PATHS: Final = (Code.PROPERTY_IS_PRIVATE, Code.SERIES_IS_PRIVATE)
+_WITH_DETAIL: Final = (Code.PROPERTY_IS_PRIVATE, Code.SERIES_IS_PRIVATE, Code.TWIN_NOT_FOUND)
 
 Refusals = dict[TransactionId, LedgerError]
 
@@ -89,35 +99,6 @@ class Progress(NamedTuple):
 
     blocks: int = 0
     screenings: int = 0
-
-
-@dataclass(slots=True)
-class _WithoutContent:
-    """The twins that never had content, and the paths of other twins that meet none."""
-
-    twins: set[TwinId] = field(default_factory=set)
-    paths: dict[TwinId, set[str]] = field(default_factory=dict)
-    without_series: set[TwinId] = field(default_factory=set)
-    """The twins without a private series or a default, for the `SeriesScreen`."""
-    _added: int = 0
-
-    def has(self, value: PlainValue) -> bool:
-        twin_id = value.twin_id
-        return twin_id in self.twins or value.change.rule_path in self.paths.get(twin_id, ())
-
-    def update(self, more: "_WithoutContent") -> None:
-        count = len(more.twins) + sum(map(len, more.paths.values()))
-        if self._added + count > _PLAIN_MAX:
-            self.twins, self.paths, self._added = set(), {}, 0
-        self._added += count
-        self.twins |= more.twins
-        for twin_id, paths in more.paths.items():
-            self.paths.setdefault(twin_id, set()).update(paths)
-
-    def forget(self, twin_ids: set[TwinId]) -> None:
-        self.twins -= twin_ids
-        for twin_id in twin_ids:
-            self.paths.pop(twin_id, None)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -130,41 +111,52 @@ class Screening:
     notifier: "CommitNotifier[object]"
     replica: Replica
     reads: ReadHeights
+    takes_private_writes: bool = True
     progress: Progress = field(default_factory=Progress)
-    _without_content: _WithoutContent = field(default_factory=_WithoutContent)
+    _known: KnownPublic = field(default_factory=KnownPublic)
     _screened_under: tuple[int, str] | None = None
     """The leadership under which the whole pool was last screened."""
     _is_screening_pool: bool = False
     _threads: Line = field(default_factory=lambda: Line(2))
     deferring: Deferring = field(init=False)
     _series: SeriesScreen = field(init=False)
+    _creations: Creations = field(init=False)
 
     def __post_init__(self) -> None:
+        self._creations = Creations(self.pool)
         self.deferring = Deferring(self.pool)
         self._series = SeriesScreen(self.chain, self.pool, self.deferring)
         self.replica.unexecuted_binds.marks = READERS if self._series.is_on else ()
 
     async def refusals(self, prepared: Sequence[Prepared], party: Hashable) -> Refusals:
         """Returns the refusals of those that would expose a value, or cannot be judged now."""
+        refusals = await self._exposing(prepared, party)
+        if not self.takes_private_writes:
+            transactions = (each.transaction for each in prepared if each.transaction)
+            private = filter(_is_private_write, transactions)
+            refusals |= {each.id: LedgerError(Code.PRIVACY_NEEDS_TLS) for each in private}
+        return refusals
+
+    async def _exposing(self, prepared: Sequence[Prepared], party: Hashable) -> Refusals:
         puts = self.replica.unexecuted_puts.text
         doubtful, certain = self._by_doubt(prepared) if self._series.is_on else ([], prepared)
         unknown = [each for each in certain if not self._is_known_plain(each, puts)]
-        suspects = doubtful + (await self._suspects(unknown, puts, party) if unknown else [])
+        if not (doubtful or unknown):
+            return {}
+        # Before the disk is read, or a twin that is created meanwhile would be in neither.
+        awaited = self._creations.awaited(it.transaction for it in prepared if it.transaction)
+        suspects = doubtful + await self._suspects(unknown, puts, awaited, party)
         if not suspects:
             return {}
-        behind = self._series.behind_creations(it.transaction for it in prepared if it.transaction)
         try:
             await self._catch_up(with_proposed=bool(doubtful))
             async with self._threads.turn(party):
-                judged = await asyncio.to_thread(self._judge, suspects, self.replica.clock.now_us())
+                now_us = self.replica.clock.now_us()
+                return await asyncio.to_thread(self._judge, suspects, awaited, now_us)
         except LedgerError as error:
             if error.code not in _FOR_NOW:
                 raise
             return {_transaction(each).id: error.with_traceback(None) for each in suspects}
-        early = [
-            each for each in behind & judged.keys() if judged[each].code is Code.TWIN_NOT_FOUND
-        ]
-        return judged | {each: _too_early() for each in early}
 
     def _by_doubt(self, prepared: Sequence[Prepared]) -> tuple[list[Prepared], list[Prepared]]:
         """Returns those for whose twins a series may be turning private, and the others."""
@@ -183,14 +175,14 @@ class Screening:
         if series.is_on and series.follows_own_change(it):
             raise _too_early()
         self.pool.add(it.id, it.raw, it.expires_at_us, it.work, account, reserved)
+        self._creations.note(it)
         if series.is_on:
             series.pooled(it)
 
     def executed(self, execution: Execution) -> None:
         """Takes note of a stored block."""
         self.replica.unexecuted_puts.executed(execution.header.height)
-        if twin_ids := tallies.twins_with_changed_content(execution.tallies):
-            self._without_content.forget(twin_ids)
+        if self._known.executed(execution):
             self.progress = self.progress._replace(blocks=self.progress.blocks + 1)
         if self._series.executed(execution):
             # What waits was screened before this block. A follower leaves that to the leader, or
@@ -267,24 +259,20 @@ class Screening:
         operations = prepared.transaction.operations
         for operation in operations:
             message = operation.kind.message
-            if message in CARRIERS or message in SAMPLE_CARRIERS:
-                twin_id = operation.value.twin_id
-                is_plain = twin_id in self._without_content.twins and (
-                    puts == b"" or not _may_hold(puts, twin_id)
-                )
-                if not is_plain and (message in SAMPLE_CARRIERS or operation.value.changes):
-                    return False
-            elif message is AskApproval or (message is PutContent and len(operations) > 1):
+            if message is AskApproval or (message is PutContent and len(operations) > 1):
+                return False
+            twin_id = written_twin(operation)
+            if twin_id and (twin_id not in self._known.twins or _may_hold(puts, twin_id)):
                 return False
         return True
 
     async def _suspects(
-        self, prepared: Sequence[Prepared], puts: bytes | None, party: Hashable
+        self, prepared: Sequence[Prepared], puts: bytes | None, awaited: Awaited, party: Hashable
     ) -> list[Prepared]:
-        blocks, learnt = self.progress.blocks, _WithoutContent()
+        blocks, learnt = self.progress.blocks, KnownPublic()
 
         def suspects_in(chain: ChainReader) -> list[Prepared]:
-            return [each for each in prepared if self._is_suspect(chain, each, puts, learnt)]
+            return [it for it in prepared if self._is_suspect(chain, it, puts, awaited, learnt)]
 
         def read() -> list[Prepared]:
             with self.chain.reading() as chain:
@@ -295,39 +283,59 @@ class Screening:
         else:
             async with self._threads.turn(party):
                 suspects = await asyncio.to_thread(read)
-        if blocks == self.progress.blocks:  # or a twin may have got content since it was read
-            self._without_content.update(learnt)
+        if blocks == self.progress.blocks:  # or a twin may have got private data since it was read
+            self._known.update(learnt)
             self._series.remember(learnt.without_series)
         return suspects
 
     def _is_suspect(
-        self, chain: ChainReader, prepared: Prepared, puts: bytes | None, learnt: _WithoutContent
+        self,
+        chain: ChainReader,
+        prepared: Prepared,
+        puts: bytes | None,
+        awaited: Awaited,
+        learnt: KnownPublic,
     ) -> bool:
-        """Reads the disk, in any thread. `learnt` gains what it finds to be without content."""
+        """Reads the disk, in any thread. `learnt` gains what it finds to be public."""
         transaction = _transaction(prepared)
         operations = transaction.operations
+        absent = {it for it in written_twins(transaction) if not self._exists(chain, it, learnt)}
+        if absent - created_twins(transaction) - awaited.get(transaction.id, set()):
+            return True
         own_puts = PutPaths.of(operations) if len(operations) > 1 else None
-        samples = () if transaction.salt.startswith(PUBLIC_SALT) else plain_samples(operations)
+        is_declared = transaction.salt.startswith(PUBLIC_SALT)
+        samples = () if is_declared else plain_samples(operations)
         for value in itertools.chain(plain_values(operations), samples):
             twin_id = value.twin_id
-            if (
-                self._is_private(chain, value, learnt)
-                or (own_puts and own_puts.meets(twin_id, value.change.rule_path))
-                or (puts != b"" and _may_hold(puts, twin_id) and _may_hold(puts, _top(value)))
+            if own_puts and own_puts.meets(twin_id, value.change.rule_path):
+                return True
+            if twin_id not in absent and self._may_be_private(chain, value, is_declared, learnt):
+                return True
+            if _may_hold(puts, twin_id) and (
+                _may_hold(puts, _top(value)) or not (is_declared or is_published(chain, value))
             ):
                 return True
         return self._series.is_suspect(chain, transaction, learnt.without_series)
 
-    def _is_private(self, chain: ChainReader, value: PlainValue, learnt: _WithoutContent) -> bool:
-        if self._without_content.has(value) or learnt.has(value):
+    def _exists(self, chain: ChainReader, twin_id: TwinId, learnt: KnownPublic) -> bool:
+        if self._known.exists(twin_id) or learnt.exists(twin_id):
+            return True
+        if chain.get(state_keys.twin_key(twin_id)) is None:
             return False
-        if not tallies.content_count(chain, value.twin_id):
-            learnt.twins.add(value.twin_id)
-        elif not meets_content(chain, value):
-            learnt.paths.setdefault(value.twin_id, set()).add(value.change.rule_path)
-        else:
-            return not is_public(chain, value)
-        return False
+        learnt.add_twin(twin_id, has_private_data=has_private_data(chain, twin_id))
+        return True
+
+    def _may_be_private(
+        self, chain: ChainReader, value: PlainValue, is_declared: bool, learnt: KnownPublic
+    ) -> bool:
+        if self._known.has(value) or learnt.has(value):
+            return False
+        if is_private(chain, value):
+            return True
+        if is_published(chain, value):
+            learnt.add_path(value)
+            return False
+        return not is_declared and has_private_data(chain, value.twin_id)
 
     async def _catch_up(self, *, with_proposed: bool = False) -> None:
         """Waits until this node has executed all that was acknowledged to anybody."""
@@ -339,49 +347,63 @@ class Screening:
             height = await self.reads.height()
         await self.notifier.reached_within(height, _CATCH_UP_S)
 
-    def _judge(self, suspects: Sequence[Prepared], now_us: int) -> Refusals:
+    def _judge(self, suspects: Sequence[Prepared], awaited: Awaited, now_us: int) -> Refusals:
         """Executes each that is still suspect as the only one of the next block, in a thread."""
         refusals, judged, until_s = Refusals(), 0, time.thread_time() + _JUDGING_S
         with self.chain.snapshot() as state:
             height, agreed = state.applied_height or 0, load_consortium(state)
-            time_us, learnt = max(now_us, state.header(height).time_us), _WithoutContent()
+            time_us, learnt = max(now_us, state.header(height).time_us), KnownPublic()
             for prepared in suspects:
                 transaction = _transaction(prepared)
-                is_suspect = self._is_suspect(self.chain, prepared, b"", learnt)
+                is_suspect = self._is_suspect(self.chain, prepared, b"", awaited, learnt)
                 if not is_suspect or state.seen(transaction.id, transaction.expires_at_us):
                     continue
                 if judged and time.thread_time() > until_s:
-                    detail = "too many transactions with values for private paths came at once"
+                    detail = "too many transactions with values that may be private came at once"
                     refusals[transaction.id] = LedgerError(Code.OVERLOADED, detail, _RETRY_AFTER_US)
                     continue
                 judged, chain_id = judged + 1, self.preparation.chain_id
                 judge = BlockJudge(OwnState(state), height + 1, time_us, chain_id, agreed)
                 judge.execute(prepared)
                 if not Receipt.decode(judge.receipts[0]).committed:
-                    refusals[transaction.id] = _refusal(judge.refusals[0])
+                    refusals[transaction.id] = _refusal(
+                        judge.refusals[0], awaited.get(transaction.id, ())
+                    )
                 elif self._series.is_on and (exposed := self._series.refusal(state, transaction)):
                     refusals[transaction.id] = exposed
                 elif not transaction.salt.startswith(PUBLIC_SALT) and (
                     value := undeclared_value(state, transaction.operations)
                 ):
-                    reason = value.operation, undeclared_detail(value)
-                    refusals[transaction.id] = kept_out(Code.PROPERTY_IS_PRIVATE, *reason)
+                    refusals[transaction.id] = undeclared_refusal(state, value)
         return refusals
 
 
 def _too_early() -> LedgerError:
-    detail = "its samples must wait for an earlier transaction that may make them private"
+    detail = "its values must wait for an earlier transaction that may make them private"
     return LedgerError(Code.POOL_FULL, detail, _RETRY_AFTER_US)
 
 
-def _refusal(rejection: Refusal) -> LedgerError:
+def _refusal(rejection: Refusal, awaited: Container[str]) -> LedgerError:
     """Returns the refusal for a rejection, whose detail may quote a value or a hidden twin.
 
-    That of a private path has only the path, at which the authors may write.
+    That of a private path has only the path, at which the authors may write, and that of a missing
+    twin only the id that they have named.
     """
     code = Code(rejection.code)
-    subject = rejection.detail if code in _OF_PATHS else ""
+    if code is Code.TWIN_NOT_FOUND and rejection.detail in awaited:
+        return _too_early()
+    subject = rejection.detail if code in _WITH_DETAIL else ""
     return kept_out(code, rejection.failed_operation or 0, subject)
+
+
+def _is_private_write(transaction: Transaction) -> bool:
+    for _, operation in with_asked(transaction.operations):
+        message = operation.kind.message
+        if message in (PutContent, BindSeries, CommitSegment):
+            return True
+        if message is SetPrivateModel and operation.value.readers:
+            return True
+    return False
 
 
 def _transaction(prepared: Prepared) -> Transaction:
@@ -389,7 +411,7 @@ def _transaction(prepared: Prepared) -> Transaction:
 
 
 def _may_hold(puts: bytes | None, text: str) -> bool:
-    return puts is None or text.encode() in puts
+    return puts != b"" and (puts is None or text.encode() in puts)
 
 
 def _top(value: PlainValue) -> str:

@@ -5,7 +5,7 @@ bytes of a block do not show that. But a leader has admitted all that it has not
 node notes the pending transactions that may have such an effect, and doubts their twins' samples.
 """
 
-from collections.abc import Container, Iterable
+from collections.abc import Container
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -109,19 +109,6 @@ class SeriesScreen:
             for each, other in self._turning.get(twin_id, {}).items()
         )
 
-    def behind_creations(self, batch: Iterable[Transaction]) -> set[TransactionId]:
-        """Returns those with samples of a twin that a pending or an earlier one may create."""
-        behind, created = set[TransactionId](), set[TwinId]()
-        for each in batch if self._has_models else ():
-            is_behind = any(
-                twin_id in created or any(it in self.pool for it in self._turning.get(twin_id, ()))
-                for twin_id in _twins(each, SAMPLE_CARRIERS)
-            )
-            if is_behind and each.id not in self.pool:
-                behind.add(each.id)
-            created |= _twins(each, {CreateTwin})
-        return behind
-
     def is_doubtful(self, transaction: Transaction, logged: bytes | None) -> bool:
         """Returns whether a block that is not executed yet may make one of its twins private."""
         if not self._turning and logged == b"":
@@ -164,7 +151,7 @@ class SeriesScreen:
     ) -> LedgerError | None:
         """Returns the refusal of a value that may be meant for a private series, in any thread.
 
-        A twin that does not exist may be about to be created in any member's private model.
+        A twin that does not exist yet may be created in any member's private model.
         """
         created = _twins(transaction, {CreateTwin})
         for index, each in with_asked(transaction.operations) if self._has_models else ():

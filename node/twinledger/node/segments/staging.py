@@ -50,6 +50,8 @@ class Staging:
             staged = first.start
             if staged.author != caller.record.identity:
                 raise LedgerError(Code.ACCESS_DENIED, "only its author may stage a file")
+            if not staged.HasField("seal"):
+                holdings.check_private_write()
             await holdings.fresh()
             admit = partial(self._admit, staged, caller.record.member, holdings.member)
             label, others, draft = await holdings.check(sender, admit)

@@ -48,6 +48,7 @@ class ConsortiumService:
 
     chain: ChainStore
     chain_id: bytes
+    takes_private_writes: bool = True
 
     @rpc(Audience.IDENTITIES, FIELDS)
     def get_consortium(self, _: pb.GetConsortiumRequest) -> pb.GetConsortiumResponse:
@@ -64,6 +65,7 @@ class ConsortiumService:
                 record=state.get(CONSORTIUM_KEY) or b"",
                 protocol=state.get(PROTOCOL_KEY) or b"",
                 lacks_private_models=not state.keys_after(PRIVATE_MODELS, PRIVATE_MODELS, 1),
+                refuses_private_writes=not self.takes_private_writes,
             )
 
     @rpc(Audience.PER_CALLER, FIELDS)

@@ -33,6 +33,7 @@ from twinledger.node.ordering.submission import (
 from twinledger.node.segments.reading.source import ReadableFiles, SeriesReads
 from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.services.outcomes import Outcomes, Result
+from twinledger.node.services.path_checks import check_paths
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, render_status
 from twinledger.node.services.simulating import simulate
@@ -50,6 +51,7 @@ MAX_STREAM_WAITING: Final = 8192
 
 CERTIFYING_S: Final = 3.0
 """How long a proof waits for a height to be certified, before the caller gets an error."""
+_CATCH_UP_S: Final = 2.0
 
 
 @dataclass(slots=True, kw_only=True)
@@ -142,6 +144,19 @@ class LedgerService:
             if passed < count:
                 outcomes.refuse(sequence + passed, count - passed, caller.refusal())
             sequence += count
+
+    @rpc(Audience.PER_CALLER, TRANSACTIONS)
+    async def check_paths(
+        self, request: pb.CheckPathsRequest, caller: Caller
+    ) -> pb.CheckPathsResponse:
+        """Says which paths are public. It tells nothing that a submission would not."""
+        await self.notifier.reached_within(await self.reads.height(), _CATCH_UP_S)
+
+        def read() -> pb.CheckPathsResponse:
+            with self.chain.snapshot() as state:
+                return check_paths(state, request, caller.record.member)
+
+        return await self.readers.run(caller.sender, read)
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
     def simulate(self, request: pb.SimulateRequest, caller: Caller) -> pb.SimulateResponse:

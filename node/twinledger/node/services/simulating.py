@@ -5,9 +5,10 @@ value: whether an increment overflows, for example. Filtering the answer is ther
 The input is filtered instead: execution sees only what the caller may read (`_ReadableState`), and
 everything that follows from that may be returned. docs/design/twins.md has the alternatives.
 
-There is one exception. A client asks which paths are private by simulating null for them, before it
-hands their values to another member's node. So null for a private path is PROPERTY_IS_PRIVATE
-before any other fault, also for a caller who may only write there: submitting would tell it too.
+There is one exception. During a rolling upgrade, the mirrors and connectors of release 1.2.0 ask
+which paths are private by simulating null for them, and take any other answer for "public". So null
+for a private path is PROPERTY_IS_PRIVATE before any other fault, also for a caller who may only
+write there: submitting would tell it too.
 """
 
 import logging
@@ -46,9 +47,8 @@ from twinledger.twins.custody import CUSTODY_TALLY
 from twinledger.twins.operations.exposure import (
     PlainValue,
     is_private,
-    kept_out,
     plain_values,
-    undeclared_detail,
+    undeclared_refusal,
     undeclared_value,
 )
 from twinledger.twins.operations.series_exposure import exposed_value, has_private_name
@@ -107,14 +107,14 @@ def simulate_signed(
         if answers:
             operation, detail = min(answers)
             settled.refusal = Refusal(0, code, operation, author, detail)
-    elif not is_public and (value := undeclared_value(visibility.state, transaction.operations)):
-        raise kept_out(Code.PROPERTY_IS_PRIVATE, value.operation, undeclared_detail(value))
     elif (transaction.protocol >= _PRIVATE_SINCE or tallies.has_private(visibility.state)) and (
         exposed := exposed_value(
             state, transaction.operations, authors[0].member, is_public=is_public
         )
     ):
         raise exposed.refusal()
+    elif not is_public and (value := undeclared_value(visibility.state, transaction.operations)):
+        raise undeclared_refusal(visibility.state, value)
     receipt = block_pb2.Receipt()
     render_receipt(receipt, settled, visibility.reader)
     twin_ids = sorted({update.twin_id for update in judge.updates})

@@ -7,7 +7,6 @@ from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import load_consortium
-from twinledger.inputs.lookalikes import folded
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US, PATH_DEPTH_MAX
@@ -127,10 +126,6 @@ class _Twin:
         readers, keep_days = (default.readers, default.keep_days) if default else ((), 0)
         return SeriesBinding(self._twin.owner, readers, keep_days, 0, CALENDAR_END_US, 0)
 
-    @cached_property
-    def _by_folded_name(self) -> dict[str, str]:
-        return {folded(it): it for it in reversed(self._private.series if self._private else ())}
-
     def terms(self, series: list[names.PropertyPath]) -> pb.TwinWriteTerms:
         answer = pb.TwinWriteTerms(series=[*map(self._of_series, series)])
         if self._is_visible:
@@ -160,8 +155,6 @@ class _Twin:
             terms.manages = manages(self._guards_of(self._next)[-1], series)
             terms.restricted = bool(self._private and self._private.restricted)
             terms.has_public = state.get(series_key(twin_id, series)) is not None
-            if not (terms.is_private or terms.has_public):
-                terms.resembles = self._by_folded_name.get(folded(series), "")
         return terms
 
     def _has_right(

@@ -4,9 +4,11 @@ Execution rejects such a transaction, but a rejected transaction is in a block t
 member reads it for ever. So nodes refuse it before that, and clients keep it from the nodes of
 other members.
 
-Execution accepts two kinds of such values: one for an erased path, and a sample under the name of a
-private property. Nodes refuse those too, unless the writer declares the transaction public. It does
-so in the salt, which is signed, travels with the transaction, and means nothing to execution.
+Execution accepts three kinds of values that may be meant to be private: one for an erased path, a
+sample under the name of a private property, and one under a new name on a twin that has or had
+private data, since that name may be mistyped. Nodes refuse those too, unless the writer declares
+the transaction public. It does so in the salt, which is signed, travels with the transaction, and
+means nothing to execution.
 """
 
 from __future__ import annotations
@@ -44,8 +46,10 @@ PUBLIC_SALT: Final = b"PUB!"
 """The beginning of the salt of a transaction that its writer declares public."""
 HOW_TO_PUBLISH: Final = (
     "To show it to every member for ever, add --public, or the option public of the SDK, REST or"
-    " connector, which release 1.1.0 lacks"
+    " connector"
 )
+
+NEW_NAME: Final = "is new, and its twin has private data"
 
 _KEPT_OUT: Final = "it was kept out of the blocks (operation {}, counted from 0)"
 
@@ -114,22 +118,53 @@ def undeclared_value(
     """
     puts = PutPaths.of(operations)
     for value in plain_samples(operations):
-        if is_private(state, value) or puts.meets(value.twin_id, value.change.rule_path):
+        if needs_declaration(state, value) or puts.meets(value.twin_id, value.change.rule_path):
             return value
     erasures = [it.value for it in operations if it.kind.message is content_pb2.EraseContent]
     erased = {(each.twin_id, each.path) for each in erasures}
     for value in plain_values(operations):
-        if is_private(state, value) and (value.twin_id, value.change.rule_path) not in erased:
+        is_erased_here = (value.twin_id, value.change.rule_path) in erased
+        if needs_declaration(state, value) and not is_erased_here:
             return value
     return None
 
 
-def undeclared_detail(value: PlainValue) -> str:
-    """Returns why the result of `undeclared_value` is refused, and how to publish it."""
+def undeclared_refusal(state: CountedState, value: PlainValue) -> LedgerError:
+    """Returns the refusal of the result of `undeclared_value`."""
+    name = f"the series {value.change.path}" if value.is_sample else value.change.rule_path
+    if is_new(state, value) and not is_private(state, value):
+        reason = NEW_NAME
+    elif value.is_sample:
+        reason = f"has the name of a private property. {HOW_TO_PUBLISH}"
+    else:
+        reason = f"was private. {HOW_TO_PUBLISH}"
+    detail = f"{name} of {value.twin_id} {reason}"
+    return kept_out(Code.PROPERTY_IS_PRIVATE, value.operation, detail)
+
+
+def needs_declaration(state: CountedState, value: PlainValue) -> bool:
+    """Returns whether a value may be meant to be private."""
+    return is_private(state, value) or is_new(state, value)
+
+
+def has_private_data(state: CountedState, twin_id: TwinId) -> bool:
+    """Returns whether a twin has or had a private property, a file or a private series."""
+    return tallies.content_count(state, twin_id) > 0 or tallies.private_count(state, twin_id) > 0
+
+
+def is_new(state: CountedState, value: PlainValue) -> bool:
+    """Returns whether it would begin a public property or series beside private data."""
+    return has_private_data(state, value.twin_id) and not is_published(state, value)
+
+
+def is_published(state: CountedState, value: PlainValue) -> bool:
+    """Returns whether its series has public samples, or its property is public.
+
+    An object counts in either form: a public property may lie at, above or below the path.
+    """
     if value.is_sample:
-        subject = f"the series {value.change.path} of {value.twin_id}"
-        return f"{subject} has the name of a private property. {HOW_TO_PUBLISH}"
-    return f"{value.change.rule_path} of {value.twin_id} was private. {HOW_TO_PUBLISH}"
+        return state.get(state_keys.series_key(value.twin_id, value.change.path)) is not None
+    return tallies.meets_property(state, value.twin_id, value.change.rule_path)
 
 
 def is_private(state: CountedState, value: PlainValue) -> bool:

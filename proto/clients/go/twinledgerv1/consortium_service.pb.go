@@ -336,8 +336,10 @@ type GetConsortiumResponse struct {
 	// Whether no member has a private model. Then creating, migrating or transferring a twin makes none
 	// of its series private.
 	LacksPrivateModels bool `protobuf:"varint,8,opt,name=lacks_private_models,json=lacksPrivateModels,proto3" json:"lacks_private_models,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Whether this node refuses private values, files and series, because it runs without TLS.
+	RefusesPrivateWrites bool `protobuf:"varint,9,opt,name=refuses_private_writes,json=refusesPrivateWrites,proto3" json:"refuses_private_writes,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *GetConsortiumResponse) Reset() {
@@ -422,6 +424,13 @@ func (x *GetConsortiumResponse) GetBlockTimeUs() int64 {
 func (x *GetConsortiumResponse) GetLacksPrivateModels() bool {
 	if x != nil {
 		return x.LacksPrivateModels
+	}
+	return false
+}
+
+func (x *GetConsortiumResponse) GetRefusesPrivateWrites() bool {
+	if x != nil {
+		return x.RefusesPrivateWrites
 	}
 	return false
 }
@@ -1900,7 +1909,7 @@ const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"\arevoked\x18\x04 \x01(\bR\arevoked\x12\"\n" +
 	"\rvalid_from_us\x18\x05 \x01(\x03R\vvalidFromUs\x12$\n" +
 	"\x0evalid_until_us\x18\x06 \x01(\x03R\fvalidUntilUs\"\x16\n" +
-	"\x14GetConsortiumRequest\"\x99\x02\n" +
+	"\x14GetConsortiumRequest\"\xcf\x02\n" +
 	"\x15GetConsortiumResponse\x12\x19\n" +
 	"\bchain_id\x18\x01 \x01(\fR\achainId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12/\n" +
@@ -1909,7 +1918,8 @@ const file_twinledger_v1_consortium_service_proto_rawDesc = "" +
 	"\x06record\x18\x05 \x01(\fR\x06record\x12\x1a\n" +
 	"\bprotocol\x18\x06 \x01(\fR\bprotocol\x12\"\n" +
 	"\rblock_time_us\x18\a \x01(\x03R\vblockTimeUs\x120\n" +
-	"\x14lacks_private_models\x18\b \x01(\bR\x12lacksPrivateModels\"X\n" +
+	"\x14lacks_private_models\x18\b \x01(\bR\x12lacksPrivateModels\x124\n" +
+	"\x16refuses_private_writes\x18\t \x01(\bR\x14refusesPrivateWrites\"X\n" +
 	"\x14ListProposalsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\rR\bpageSize\x12#\n" +
 	"\rbefore_number\x18\x02 \x01(\x04R\fbeforeNumber\"\xbe\x01\n" +

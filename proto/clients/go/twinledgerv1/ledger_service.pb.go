@@ -150,6 +150,71 @@ func (Stage) EnumDescriptor() ([]byte, []int) {
 	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{1}
 }
 
+// Whether a path takes a plain value that is not declared public.
+type PathStatus int32
+
+const (
+	// Never sent. Treat an unknown status as a refusal.
+	PathStatus_PATH_STATUS_UNSPECIFIED PathStatus = 0
+	// It does: the path is public, or its twin never had private data.
+	PathStatus_PATH_STATUS_PUBLIC PathStatus = 1
+	// The series is private, or its twin's model is.
+	PathStatus_PATH_STATUS_PRIVATE_SERIES PathStatus = 2
+	// The name is or was that of a private property or series, or lies above or below one.
+	PathStatus_PATH_STATUS_PRIVATE_NAME PathStatus = 3
+	// The path is new, and its twin has or had private data.
+	PathStatus_PATH_STATUS_NEW PathStatus = 4
+	// There is no such twin.
+	PathStatus_PATH_STATUS_NO_TWIN PathStatus = 5
+)
+
+// Enum value maps for PathStatus.
+var (
+	PathStatus_name = map[int32]string{
+		0: "PATH_STATUS_UNSPECIFIED",
+		1: "PATH_STATUS_PUBLIC",
+		2: "PATH_STATUS_PRIVATE_SERIES",
+		3: "PATH_STATUS_PRIVATE_NAME",
+		4: "PATH_STATUS_NEW",
+		5: "PATH_STATUS_NO_TWIN",
+	}
+	PathStatus_value = map[string]int32{
+		"PATH_STATUS_UNSPECIFIED":    0,
+		"PATH_STATUS_PUBLIC":         1,
+		"PATH_STATUS_PRIVATE_SERIES": 2,
+		"PATH_STATUS_PRIVATE_NAME":   3,
+		"PATH_STATUS_NEW":            4,
+		"PATH_STATUS_NO_TWIN":        5,
+	}
+)
+
+func (x PathStatus) Enum() *PathStatus {
+	p := new(PathStatus)
+	*p = x
+	return p
+}
+
+func (x PathStatus) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PathStatus) Descriptor() protoreflect.EnumDescriptor {
+	return file_twinledger_v1_ledger_service_proto_enumTypes[2].Descriptor()
+}
+
+func (PathStatus) Type() protoreflect.EnumType {
+	return &file_twinledger_v1_ledger_service_proto_enumTypes[2]
+}
+
+func (x PathStatus) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PathStatus.Descriptor instead.
+func (PathStatus) EnumDescriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{2}
+}
+
 // The status of a transaction.
 type TransactionStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1396,6 +1461,162 @@ func (x *GetHeightAtResponse) GetHeight() uint64 {
 	return 0
 }
 
+// Some paths of one twin.
+type TwinPaths struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The twin.
+	TwinId string `protobuf:"bytes,1,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
+	// Each begins with reported/, desired/ or telemetry/.
+	Paths []string `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
+	// Present if the caller's member is creating the twin: its model or label, or empty.
+	NewModel      *string `protobuf:"bytes,3,opt,name=new_model,json=newModel,proto3,oneof" json:"new_model,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TwinPaths) Reset() {
+	*x = TwinPaths{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TwinPaths) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TwinPaths) ProtoMessage() {}
+
+func (x *TwinPaths) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TwinPaths.ProtoReflect.Descriptor instead.
+func (*TwinPaths) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *TwinPaths) GetTwinId() string {
+	if x != nil {
+		return x.TwinId
+	}
+	return ""
+}
+
+func (x *TwinPaths) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *TwinPaths) GetNewModel() string {
+	if x != nil && x.NewModel != nil {
+		return *x.NewModel
+	}
+	return ""
+}
+
+// Asks what a node would do with plain values. It holds none of them.
+type CheckPathsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 2,000 paths in all.
+	Twins         []*TwinPaths `protobuf:"bytes,1,rep,name=twins,proto3" json:"twins,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckPathsRequest) Reset() {
+	*x = CheckPathsRequest{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckPathsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckPathsRequest) ProtoMessage() {}
+
+func (x *CheckPathsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckPathsRequest.ProtoReflect.Descriptor instead.
+func (*CheckPathsRequest) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *CheckPathsRequest) GetTwins() []*TwinPaths {
+	if x != nil {
+		return x.Twins
+	}
+	return nil
+}
+
+// The answer for each path.
+type CheckPathsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of the request.
+	Statuses      []PathStatus `protobuf:"varint,1,rep,packed,name=statuses,proto3,enum=twinledger.v1.PathStatus" json:"statuses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckPathsResponse) Reset() {
+	*x = CheckPathsResponse{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckPathsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckPathsResponse) ProtoMessage() {}
+
+func (x *CheckPathsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckPathsResponse.ProtoReflect.Descriptor instead.
+func (*CheckPathsResponse) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *CheckPathsResponse) GetStatuses() []PathStatus {
+	if x != nil {
+		return x.Statuses
+	}
+	return nil
+}
+
 // Asks from which height a read is linearizable.
 type GetReadHeightRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1405,7 +1626,7 @@ type GetReadHeightRequest struct {
 
 func (x *GetReadHeightRequest) Reset() {
 	*x = GetReadHeightRequest{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[22]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1638,7 @@ func (x *GetReadHeightRequest) String() string {
 func (*GetReadHeightRequest) ProtoMessage() {}
 
 func (x *GetReadHeightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[22]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1651,7 @@ func (x *GetReadHeightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReadHeightRequest.ProtoReflect.Descriptor instead.
 func (*GetReadHeightRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{22}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{25}
 }
 
 // A height that a majority of the nodes confirmed.
@@ -1444,7 +1665,7 @@ type GetReadHeightResponse struct {
 
 func (x *GetReadHeightResponse) Reset() {
 	*x = GetReadHeightResponse{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[23]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1677,7 @@ func (x *GetReadHeightResponse) String() string {
 func (*GetReadHeightResponse) ProtoMessage() {}
 
 func (x *GetReadHeightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[23]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1690,7 @@ func (x *GetReadHeightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReadHeightResponse.ProtoReflect.Descriptor instead.
 func (*GetReadHeightResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{23}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetReadHeightResponse) GetHeight() uint64 {
@@ -1488,7 +1709,7 @@ type HeadClaim struct {
 
 func (x *HeadClaim) Reset() {
 	*x = HeadClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[24]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1721,7 @@ func (x *HeadClaim) String() string {
 func (*HeadClaim) ProtoMessage() {}
 
 func (x *HeadClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[24]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1734,7 @@ func (x *HeadClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadClaim.ProtoReflect.Descriptor instead.
 func (*HeadClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{24}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{27}
 }
 
 // A whole twin.
@@ -1531,7 +1752,7 @@ type TwinClaim struct {
 
 func (x *TwinClaim) Reset() {
 	*x = TwinClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[25]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1764,7 @@ func (x *TwinClaim) String() string {
 func (*TwinClaim) ProtoMessage() {}
 
 func (x *TwinClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[25]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1777,7 @@ func (x *TwinClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinClaim.ProtoReflect.Descriptor instead.
 func (*TwinClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{25}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TwinClaim) GetTwinId() string {
@@ -1595,7 +1816,7 @@ type PropertyClaim struct {
 
 func (x *PropertyClaim) Reset() {
 	*x = PropertyClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[26]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1607,7 +1828,7 @@ func (x *PropertyClaim) String() string {
 func (*PropertyClaim) ProtoMessage() {}
 
 func (x *PropertyClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[26]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1620,7 +1841,7 @@ func (x *PropertyClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PropertyClaim.ProtoReflect.Descriptor instead.
 func (*PropertyClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{26}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PropertyClaim) GetTwinId() string {
@@ -1657,7 +1878,7 @@ type AbsentClaim struct {
 
 func (x *AbsentClaim) Reset() {
 	*x = AbsentClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[27]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1890,7 @@ func (x *AbsentClaim) String() string {
 func (*AbsentClaim) ProtoMessage() {}
 
 func (x *AbsentClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[27]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1903,7 @@ func (x *AbsentClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbsentClaim.ProtoReflect.Descriptor instead.
 func (*AbsentClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{27}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AbsentClaim) GetTwinId() string {
@@ -1712,7 +1933,7 @@ type HistoryClaim struct {
 
 func (x *HistoryClaim) Reset() {
 	*x = HistoryClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[28]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1945,7 @@ func (x *HistoryClaim) String() string {
 func (*HistoryClaim) ProtoMessage() {}
 
 func (x *HistoryClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[28]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1958,7 @@ func (x *HistoryClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryClaim.ProtoReflect.Descriptor instead.
 func (*HistoryClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{28}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HistoryClaim) GetTwinId() string {
@@ -1769,7 +1990,7 @@ type SilenceClaim struct {
 
 func (x *SilenceClaim) Reset() {
 	*x = SilenceClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[29]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +2002,7 @@ func (x *SilenceClaim) String() string {
 func (*SilenceClaim) ProtoMessage() {}
 
 func (x *SilenceClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[29]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +2015,7 @@ func (x *SilenceClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilenceClaim.ProtoReflect.Descriptor instead.
 func (*SilenceClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{29}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SilenceClaim) GetTwinId() string {
@@ -1829,7 +2050,7 @@ type TransactionClaim struct {
 
 func (x *TransactionClaim) Reset() {
 	*x = TransactionClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[30]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +2062,7 @@ func (x *TransactionClaim) String() string {
 func (*TransactionClaim) ProtoMessage() {}
 
 func (x *TransactionClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[30]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +2075,7 @@ func (x *TransactionClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionClaim.ProtoReflect.Descriptor instead.
 func (*TransactionClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{30}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TransactionClaim) GetTransactionId() []byte {
@@ -1875,7 +2096,7 @@ type BlockClaim struct {
 
 func (x *BlockClaim) Reset() {
 	*x = BlockClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[31]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2108,7 @@ func (x *BlockClaim) String() string {
 func (*BlockClaim) ProtoMessage() {}
 
 func (x *BlockClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[31]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2121,7 @@ func (x *BlockClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockClaim.ProtoReflect.Descriptor instead.
 func (*BlockClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{31}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BlockClaim) GetHeight() uint64 {
@@ -1925,7 +2146,7 @@ type StateClaim struct {
 
 func (x *StateClaim) Reset() {
 	*x = StateClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[32]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2158,7 @@ func (x *StateClaim) String() string {
 func (*StateClaim) ProtoMessage() {}
 
 func (x *StateClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[32]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2171,7 @@ func (x *StateClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateClaim.ProtoReflect.Descriptor instead.
 func (*StateClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{32}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StateClaim) GetKeys() [][]byte {
@@ -1987,7 +2208,7 @@ type PartsClaim struct {
 
 func (x *PartsClaim) Reset() {
 	*x = PartsClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[33]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2220,7 @@ func (x *PartsClaim) String() string {
 func (*PartsClaim) ProtoMessage() {}
 
 func (x *PartsClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[33]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2233,7 @@ func (x *PartsClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsClaim.ProtoReflect.Descriptor instead.
 func (*PartsClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{33}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PartsClaim) GetTwins() []*TwinPart {
@@ -2042,7 +2263,7 @@ type TwinPart struct {
 
 func (x *TwinPart) Reset() {
 	*x = TwinPart{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[34]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2275,7 @@ func (x *TwinPart) String() string {
 func (*TwinPart) ProtoMessage() {}
 
 func (x *TwinPart) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[34]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2288,7 @@ func (x *TwinPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinPart.ProtoReflect.Descriptor instead.
 func (*TwinPart) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{34}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TwinPart) GetTwinId() string {
@@ -2099,7 +2320,7 @@ type UpdatesClaim struct {
 
 func (x *UpdatesClaim) Reset() {
 	*x = UpdatesClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[35]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2111,7 +2332,7 @@ func (x *UpdatesClaim) String() string {
 func (*UpdatesClaim) ProtoMessage() {}
 
 func (x *UpdatesClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[35]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2124,7 +2345,7 @@ func (x *UpdatesClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatesClaim.ProtoReflect.Descriptor instead.
 func (*UpdatesClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{35}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpdatesClaim) GetTwinId() string {
@@ -2161,7 +2382,7 @@ type BlockTransactionsClaim struct {
 
 func (x *BlockTransactionsClaim) Reset() {
 	*x = BlockTransactionsClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[36]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2394,7 @@ func (x *BlockTransactionsClaim) String() string {
 func (*BlockTransactionsClaim) ProtoMessage() {}
 
 func (x *BlockTransactionsClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[36]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2407,7 @@ func (x *BlockTransactionsClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockTransactionsClaim.ProtoReflect.Descriptor instead.
 func (*BlockTransactionsClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{36}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BlockTransactionsClaim) GetHeight() uint64 {
@@ -2228,7 +2449,7 @@ type SeriesClaim struct {
 
 func (x *SeriesClaim) Reset() {
 	*x = SeriesClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2461,7 @@ func (x *SeriesClaim) String() string {
 func (*SeriesClaim) ProtoMessage() {}
 
 func (x *SeriesClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2474,7 @@ func (x *SeriesClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesClaim.ProtoReflect.Descriptor instead.
 func (*SeriesClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{37}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SeriesClaim) GetTwinId() string {
@@ -2330,7 +2551,7 @@ type SeriesPage struct {
 
 func (x *SeriesPage) Reset() {
 	*x = SeriesPage{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2563,7 @@ func (x *SeriesPage) String() string {
 func (*SeriesPage) ProtoMessage() {}
 
 func (x *SeriesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2576,7 @@ func (x *SeriesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesPage.ProtoReflect.Descriptor instead.
 func (*SeriesPage) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{38}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SeriesPage) GetFirstFile() uint32 {
@@ -2396,7 +2617,7 @@ type FalseSealClaim struct {
 
 func (x *FalseSealClaim) Reset() {
 	*x = FalseSealClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2408,7 +2629,7 @@ func (x *FalseSealClaim) String() string {
 func (*FalseSealClaim) ProtoMessage() {}
 
 func (x *FalseSealClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2421,7 +2642,7 @@ func (x *FalseSealClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FalseSealClaim.ProtoReflect.Descriptor instead.
 func (*FalseSealClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{39}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FalseSealClaim) GetTwinId() string {
@@ -2494,7 +2715,7 @@ type ProveRequest struct {
 
 func (x *ProveRequest) Reset() {
 	*x = ProveRequest{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2727,7 @@ func (x *ProveRequest) String() string {
 func (*ProveRequest) ProtoMessage() {}
 
 func (x *ProveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2740,7 @@ func (x *ProveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveRequest.ProtoReflect.Descriptor instead.
 func (*ProveRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{40}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ProveRequest) GetClaim() isProveRequest_Claim {
@@ -2818,7 +3039,7 @@ type ProveResponse struct {
 
 func (x *ProveResponse) Reset() {
 	*x = ProveResponse{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +3051,7 @@ func (x *ProveResponse) String() string {
 func (*ProveResponse) ProtoMessage() {}
 
 func (x *ProveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +3064,7 @@ func (x *ProveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveResponse.ProtoReflect.Descriptor instead.
 func (*ProveResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{41}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ProveResponse) GetBundle() []byte {
@@ -2887,7 +3108,7 @@ type ProveTwinsRequest struct {
 
 func (x *ProveTwinsRequest) Reset() {
 	*x = ProveTwinsRequest{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2899,7 +3120,7 @@ func (x *ProveTwinsRequest) String() string {
 func (*ProveTwinsRequest) ProtoMessage() {}
 
 func (x *ProveTwinsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2912,7 +3133,7 @@ func (x *ProveTwinsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveTwinsRequest.ProtoReflect.Descriptor instead.
 func (*ProveTwinsRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{42}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ProveTwinsRequest) GetTwins() []*TwinClaim {
@@ -2940,7 +3161,7 @@ type ProveTwinsResponse struct {
 
 func (x *ProveTwinsResponse) Reset() {
 	*x = ProveTwinsResponse{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2952,7 +3173,7 @@ func (x *ProveTwinsResponse) String() string {
 func (*ProveTwinsResponse) ProtoMessage() {}
 
 func (x *ProveTwinsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2965,7 +3186,7 @@ func (x *ProveTwinsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveTwinsResponse.ProtoReflect.Descriptor instead.
 func (*ProveTwinsResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{43}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ProveTwinsResponse) GetClaims() [][]byte {
@@ -3059,7 +3280,17 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x12GetHeightAtRequest\x12\x17\n" +
 	"\atime_us\x18\x01 \x01(\x03R\x06timeUs\"-\n" +
 	"\x13GetHeightAtResponse\x12\x16\n" +
-	"\x06height\x18\x01 \x01(\x04R\x06height\"\x16\n" +
+	"\x06height\x18\x01 \x01(\x04R\x06height\"j\n" +
+	"\tTwinPaths\x12\x17\n" +
+	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x14\n" +
+	"\x05paths\x18\x02 \x03(\tR\x05paths\x12 \n" +
+	"\tnew_model\x18\x03 \x01(\tH\x00R\bnewModel\x88\x01\x01B\f\n" +
+	"\n" +
+	"_new_model\"C\n" +
+	"\x11CheckPathsRequest\x12.\n" +
+	"\x05twins\x18\x01 \x03(\v2\x18.twinledger.v1.TwinPathsR\x05twins\"K\n" +
+	"\x12CheckPathsResponse\x125\n" +
+	"\bstatuses\x18\x01 \x03(\x0e2\x19.twinledger.v1.PathStatusR\bstatuses\"\x16\n" +
 	"\x14GetReadHeightRequest\"/\n" +
 	"\x15GetReadHeightResponse\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\"\v\n" +
@@ -3188,11 +3419,21 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x0fSTAGE_COMMITTED\x10\x03\x12\x12\n" +
 	"\x0eSTAGE_REJECTED\x10\x04\x12\x11\n" +
 	"\rSTAGE_EXPIRED\x10\x05\x12\x13\n" +
-	"\x0fSTAGE_CERTIFIED\x10\x062\xc1\b\n" +
+	"\x0fSTAGE_CERTIFIED\x10\x06*\xad\x01\n" +
+	"\n" +
+	"PathStatus\x12\x1b\n" +
+	"\x17PATH_STATUS_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12PATH_STATUS_PUBLIC\x10\x01\x12\x1e\n" +
+	"\x1aPATH_STATUS_PRIVATE_SERIES\x10\x02\x12\x1c\n" +
+	"\x18PATH_STATUS_PRIVATE_NAME\x10\x03\x12\x13\n" +
+	"\x0fPATH_STATUS_NEW\x10\x04\x12\x17\n" +
+	"\x13PATH_STATUS_NO_TWIN\x10\x052\x94\t\n" +
 	"\rLedgerService\x12E\n" +
 	"\x06Submit\x12\x1c.twinledger.v1.SubmitRequest\x1a\x1d.twinledger.v1.SubmitResponse\x12[\n" +
 	"\fSubmitStream\x12\".twinledger.v1.SubmitStreamRequest\x1a#.twinledger.v1.SubmitStreamResponse(\x010\x01\x12K\n" +
-	"\bSimulate\x12\x1e.twinledger.v1.SimulateRequest\x1a\x1f.twinledger.v1.SimulateResponse\x12]\n" +
+	"\bSimulate\x12\x1e.twinledger.v1.SimulateRequest\x1a\x1f.twinledger.v1.SimulateResponse\x12Q\n" +
+	"\n" +
+	"CheckPaths\x12 .twinledger.v1.CheckPathsRequest\x1a!.twinledger.v1.CheckPathsResponse\x12]\n" +
 	"\x0eGetTransaction\x12$.twinledger.v1.GetTransactionRequest\x1a%.twinledger.v1.GetTransactionResponse\x12K\n" +
 	"\bGetBlock\x12\x1e.twinledger.v1.GetBlockRequest\x1a\x1f.twinledger.v1.GetBlockResponse\x12Y\n" +
 	"\fStreamBlocks\x12\".twinledger.v1.StreamBlocksRequest\x1a#.twinledger.v1.StreamBlocksResponse0\x01\x12H\n" +
@@ -3217,125 +3458,133 @@ func file_twinledger_v1_ledger_service_proto_rawDescGZIP() []byte {
 	return file_twinledger_v1_ledger_service_proto_rawDescData
 }
 
-var file_twinledger_v1_ledger_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_twinledger_v1_ledger_service_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_twinledger_v1_ledger_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_twinledger_v1_ledger_service_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_twinledger_v1_ledger_service_proto_goTypes = []any{
 	(WaitFor)(0),                   // 0: twinledger.v1.WaitFor
 	(Stage)(0),                     // 1: twinledger.v1.Stage
-	(*TransactionStatus)(nil),      // 2: twinledger.v1.TransactionStatus
-	(*Error)(nil),                  // 3: twinledger.v1.Error
-	(*SubmitResult)(nil),           // 4: twinledger.v1.SubmitResult
-	(*SubmitRequest)(nil),          // 5: twinledger.v1.SubmitRequest
-	(*SubmitResponse)(nil),         // 6: twinledger.v1.SubmitResponse
-	(*SubmitStreamRequest)(nil),    // 7: twinledger.v1.SubmitStreamRequest
-	(*SubmitStreamResponse)(nil),   // 8: twinledger.v1.SubmitStreamResponse
-	(*SimulateRequest)(nil),        // 9: twinledger.v1.SimulateRequest
-	(*SimulateResponse)(nil),       // 10: twinledger.v1.SimulateResponse
-	(*GetTransactionRequest)(nil),  // 11: twinledger.v1.GetTransactionRequest
-	(*GetTransactionResponse)(nil), // 12: twinledger.v1.GetTransactionResponse
-	(*GetBlockRequest)(nil),        // 13: twinledger.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),       // 14: twinledger.v1.GetBlockResponse
-	(*StreamBlocksRequest)(nil),    // 15: twinledger.v1.StreamBlocksRequest
-	(*StreamBlocksResponse)(nil),   // 16: twinledger.v1.StreamBlocksResponse
-	(*GetHeadRequest)(nil),         // 17: twinledger.v1.GetHeadRequest
-	(*GetHeadResponse)(nil),        // 18: twinledger.v1.GetHeadResponse
-	(*ListEvidenceRequest)(nil),    // 19: twinledger.v1.ListEvidenceRequest
-	(*ListEvidenceResponse)(nil),   // 20: twinledger.v1.ListEvidenceResponse
-	(*Evidence)(nil),               // 21: twinledger.v1.Evidence
-	(*GetHeightAtRequest)(nil),     // 22: twinledger.v1.GetHeightAtRequest
-	(*GetHeightAtResponse)(nil),    // 23: twinledger.v1.GetHeightAtResponse
-	(*GetReadHeightRequest)(nil),   // 24: twinledger.v1.GetReadHeightRequest
-	(*GetReadHeightResponse)(nil),  // 25: twinledger.v1.GetReadHeightResponse
-	(*HeadClaim)(nil),              // 26: twinledger.v1.HeadClaim
-	(*TwinClaim)(nil),              // 27: twinledger.v1.TwinClaim
-	(*PropertyClaim)(nil),          // 28: twinledger.v1.PropertyClaim
-	(*AbsentClaim)(nil),            // 29: twinledger.v1.AbsentClaim
-	(*HistoryClaim)(nil),           // 30: twinledger.v1.HistoryClaim
-	(*SilenceClaim)(nil),           // 31: twinledger.v1.SilenceClaim
-	(*TransactionClaim)(nil),       // 32: twinledger.v1.TransactionClaim
-	(*BlockClaim)(nil),             // 33: twinledger.v1.BlockClaim
-	(*StateClaim)(nil),             // 34: twinledger.v1.StateClaim
-	(*PartsClaim)(nil),             // 35: twinledger.v1.PartsClaim
-	(*TwinPart)(nil),               // 36: twinledger.v1.TwinPart
-	(*UpdatesClaim)(nil),           // 37: twinledger.v1.UpdatesClaim
-	(*BlockTransactionsClaim)(nil), // 38: twinledger.v1.BlockTransactionsClaim
-	(*SeriesClaim)(nil),            // 39: twinledger.v1.SeriesClaim
-	(*SeriesPage)(nil),             // 40: twinledger.v1.SeriesPage
-	(*FalseSealClaim)(nil),         // 41: twinledger.v1.FalseSealClaim
-	(*ProveRequest)(nil),           // 42: twinledger.v1.ProveRequest
-	(*ProveResponse)(nil),          // 43: twinledger.v1.ProveResponse
-	(*ProveTwinsRequest)(nil),      // 44: twinledger.v1.ProveTwinsRequest
-	(*ProveTwinsResponse)(nil),     // 45: twinledger.v1.ProveTwinsResponse
-	nil,                            // 46: twinledger.v1.Error.FieldsEntry
-	(*Receipt)(nil),                // 47: twinledger.v1.Receipt
-	(*Twin)(nil),                   // 48: twinledger.v1.Twin
-	(*Block)(nil),                  // 49: twinledger.v1.Block
+	(PathStatus)(0),                // 2: twinledger.v1.PathStatus
+	(*TransactionStatus)(nil),      // 3: twinledger.v1.TransactionStatus
+	(*Error)(nil),                  // 4: twinledger.v1.Error
+	(*SubmitResult)(nil),           // 5: twinledger.v1.SubmitResult
+	(*SubmitRequest)(nil),          // 6: twinledger.v1.SubmitRequest
+	(*SubmitResponse)(nil),         // 7: twinledger.v1.SubmitResponse
+	(*SubmitStreamRequest)(nil),    // 8: twinledger.v1.SubmitStreamRequest
+	(*SubmitStreamResponse)(nil),   // 9: twinledger.v1.SubmitStreamResponse
+	(*SimulateRequest)(nil),        // 10: twinledger.v1.SimulateRequest
+	(*SimulateResponse)(nil),       // 11: twinledger.v1.SimulateResponse
+	(*GetTransactionRequest)(nil),  // 12: twinledger.v1.GetTransactionRequest
+	(*GetTransactionResponse)(nil), // 13: twinledger.v1.GetTransactionResponse
+	(*GetBlockRequest)(nil),        // 14: twinledger.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),       // 15: twinledger.v1.GetBlockResponse
+	(*StreamBlocksRequest)(nil),    // 16: twinledger.v1.StreamBlocksRequest
+	(*StreamBlocksResponse)(nil),   // 17: twinledger.v1.StreamBlocksResponse
+	(*GetHeadRequest)(nil),         // 18: twinledger.v1.GetHeadRequest
+	(*GetHeadResponse)(nil),        // 19: twinledger.v1.GetHeadResponse
+	(*ListEvidenceRequest)(nil),    // 20: twinledger.v1.ListEvidenceRequest
+	(*ListEvidenceResponse)(nil),   // 21: twinledger.v1.ListEvidenceResponse
+	(*Evidence)(nil),               // 22: twinledger.v1.Evidence
+	(*GetHeightAtRequest)(nil),     // 23: twinledger.v1.GetHeightAtRequest
+	(*GetHeightAtResponse)(nil),    // 24: twinledger.v1.GetHeightAtResponse
+	(*TwinPaths)(nil),              // 25: twinledger.v1.TwinPaths
+	(*CheckPathsRequest)(nil),      // 26: twinledger.v1.CheckPathsRequest
+	(*CheckPathsResponse)(nil),     // 27: twinledger.v1.CheckPathsResponse
+	(*GetReadHeightRequest)(nil),   // 28: twinledger.v1.GetReadHeightRequest
+	(*GetReadHeightResponse)(nil),  // 29: twinledger.v1.GetReadHeightResponse
+	(*HeadClaim)(nil),              // 30: twinledger.v1.HeadClaim
+	(*TwinClaim)(nil),              // 31: twinledger.v1.TwinClaim
+	(*PropertyClaim)(nil),          // 32: twinledger.v1.PropertyClaim
+	(*AbsentClaim)(nil),            // 33: twinledger.v1.AbsentClaim
+	(*HistoryClaim)(nil),           // 34: twinledger.v1.HistoryClaim
+	(*SilenceClaim)(nil),           // 35: twinledger.v1.SilenceClaim
+	(*TransactionClaim)(nil),       // 36: twinledger.v1.TransactionClaim
+	(*BlockClaim)(nil),             // 37: twinledger.v1.BlockClaim
+	(*StateClaim)(nil),             // 38: twinledger.v1.StateClaim
+	(*PartsClaim)(nil),             // 39: twinledger.v1.PartsClaim
+	(*TwinPart)(nil),               // 40: twinledger.v1.TwinPart
+	(*UpdatesClaim)(nil),           // 41: twinledger.v1.UpdatesClaim
+	(*BlockTransactionsClaim)(nil), // 42: twinledger.v1.BlockTransactionsClaim
+	(*SeriesClaim)(nil),            // 43: twinledger.v1.SeriesClaim
+	(*SeriesPage)(nil),             // 44: twinledger.v1.SeriesPage
+	(*FalseSealClaim)(nil),         // 45: twinledger.v1.FalseSealClaim
+	(*ProveRequest)(nil),           // 46: twinledger.v1.ProveRequest
+	(*ProveResponse)(nil),          // 47: twinledger.v1.ProveResponse
+	(*ProveTwinsRequest)(nil),      // 48: twinledger.v1.ProveTwinsRequest
+	(*ProveTwinsResponse)(nil),     // 49: twinledger.v1.ProveTwinsResponse
+	nil,                            // 50: twinledger.v1.Error.FieldsEntry
+	(*Receipt)(nil),                // 51: twinledger.v1.Receipt
+	(*Twin)(nil),                   // 52: twinledger.v1.Twin
+	(*Block)(nil),                  // 53: twinledger.v1.Block
 }
 var file_twinledger_v1_ledger_service_proto_depIdxs = []int32{
 	1,  // 0: twinledger.v1.TransactionStatus.stage:type_name -> twinledger.v1.Stage
-	47, // 1: twinledger.v1.TransactionStatus.receipt:type_name -> twinledger.v1.Receipt
-	46, // 2: twinledger.v1.Error.fields:type_name -> twinledger.v1.Error.FieldsEntry
-	2,  // 3: twinledger.v1.SubmitResult.status:type_name -> twinledger.v1.TransactionStatus
-	3,  // 4: twinledger.v1.SubmitResult.error:type_name -> twinledger.v1.Error
+	51, // 1: twinledger.v1.TransactionStatus.receipt:type_name -> twinledger.v1.Receipt
+	50, // 2: twinledger.v1.Error.fields:type_name -> twinledger.v1.Error.FieldsEntry
+	3,  // 3: twinledger.v1.SubmitResult.status:type_name -> twinledger.v1.TransactionStatus
+	4,  // 4: twinledger.v1.SubmitResult.error:type_name -> twinledger.v1.Error
 	0,  // 5: twinledger.v1.SubmitRequest.wait_for:type_name -> twinledger.v1.WaitFor
-	2,  // 6: twinledger.v1.SubmitResponse.status:type_name -> twinledger.v1.TransactionStatus
+	3,  // 6: twinledger.v1.SubmitResponse.status:type_name -> twinledger.v1.TransactionStatus
 	0,  // 7: twinledger.v1.SubmitStreamRequest.wait_for:type_name -> twinledger.v1.WaitFor
-	4,  // 8: twinledger.v1.SubmitStreamResponse.results:type_name -> twinledger.v1.SubmitResult
-	47, // 9: twinledger.v1.SimulateResponse.receipt:type_name -> twinledger.v1.Receipt
-	48, // 10: twinledger.v1.SimulateResponse.before:type_name -> twinledger.v1.Twin
-	48, // 11: twinledger.v1.SimulateResponse.after:type_name -> twinledger.v1.Twin
-	2,  // 12: twinledger.v1.GetTransactionResponse.status:type_name -> twinledger.v1.TransactionStatus
-	49, // 13: twinledger.v1.GetBlockResponse.block:type_name -> twinledger.v1.Block
-	49, // 14: twinledger.v1.StreamBlocksResponse.block:type_name -> twinledger.v1.Block
-	21, // 15: twinledger.v1.ListEvidenceResponse.evidence:type_name -> twinledger.v1.Evidence
-	36, // 16: twinledger.v1.PartsClaim.twins:type_name -> twinledger.v1.TwinPart
-	26, // 17: twinledger.v1.ProveRequest.head:type_name -> twinledger.v1.HeadClaim
-	27, // 18: twinledger.v1.ProveRequest.twin:type_name -> twinledger.v1.TwinClaim
-	28, // 19: twinledger.v1.ProveRequest.property:type_name -> twinledger.v1.PropertyClaim
-	29, // 20: twinledger.v1.ProveRequest.absent:type_name -> twinledger.v1.AbsentClaim
-	30, // 21: twinledger.v1.ProveRequest.history:type_name -> twinledger.v1.HistoryClaim
-	31, // 22: twinledger.v1.ProveRequest.silence:type_name -> twinledger.v1.SilenceClaim
-	32, // 23: twinledger.v1.ProveRequest.transaction:type_name -> twinledger.v1.TransactionClaim
-	33, // 24: twinledger.v1.ProveRequest.block:type_name -> twinledger.v1.BlockClaim
-	34, // 25: twinledger.v1.ProveRequest.state:type_name -> twinledger.v1.StateClaim
-	35, // 26: twinledger.v1.ProveRequest.parts:type_name -> twinledger.v1.PartsClaim
-	37, // 27: twinledger.v1.ProveRequest.updates:type_name -> twinledger.v1.UpdatesClaim
-	38, // 28: twinledger.v1.ProveRequest.block_transactions:type_name -> twinledger.v1.BlockTransactionsClaim
-	39, // 29: twinledger.v1.ProveRequest.series:type_name -> twinledger.v1.SeriesClaim
-	41, // 30: twinledger.v1.ProveRequest.false_seal:type_name -> twinledger.v1.FalseSealClaim
-	40, // 31: twinledger.v1.ProveRequest.page:type_name -> twinledger.v1.SeriesPage
-	27, // 32: twinledger.v1.ProveTwinsRequest.twins:type_name -> twinledger.v1.TwinClaim
-	5,  // 33: twinledger.v1.LedgerService.Submit:input_type -> twinledger.v1.SubmitRequest
-	7,  // 34: twinledger.v1.LedgerService.SubmitStream:input_type -> twinledger.v1.SubmitStreamRequest
-	9,  // 35: twinledger.v1.LedgerService.Simulate:input_type -> twinledger.v1.SimulateRequest
-	11, // 36: twinledger.v1.LedgerService.GetTransaction:input_type -> twinledger.v1.GetTransactionRequest
-	13, // 37: twinledger.v1.LedgerService.GetBlock:input_type -> twinledger.v1.GetBlockRequest
-	15, // 38: twinledger.v1.LedgerService.StreamBlocks:input_type -> twinledger.v1.StreamBlocksRequest
-	17, // 39: twinledger.v1.LedgerService.GetHead:input_type -> twinledger.v1.GetHeadRequest
-	22, // 40: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
-	19, // 41: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
-	42, // 42: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
-	42, // 43: twinledger.v1.LedgerService.ProveStream:input_type -> twinledger.v1.ProveRequest
-	44, // 44: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
-	24, // 45: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
-	6,  // 46: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
-	8,  // 47: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
-	10, // 48: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
-	12, // 49: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
-	14, // 50: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
-	16, // 51: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
-	18, // 52: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
-	23, // 53: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
-	20, // 54: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
-	43, // 55: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
-	43, // 56: twinledger.v1.LedgerService.ProveStream:output_type -> twinledger.v1.ProveResponse
-	45, // 57: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
-	25, // 58: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
-	46, // [46:59] is the sub-list for method output_type
-	33, // [33:46] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	5,  // 8: twinledger.v1.SubmitStreamResponse.results:type_name -> twinledger.v1.SubmitResult
+	51, // 9: twinledger.v1.SimulateResponse.receipt:type_name -> twinledger.v1.Receipt
+	52, // 10: twinledger.v1.SimulateResponse.before:type_name -> twinledger.v1.Twin
+	52, // 11: twinledger.v1.SimulateResponse.after:type_name -> twinledger.v1.Twin
+	3,  // 12: twinledger.v1.GetTransactionResponse.status:type_name -> twinledger.v1.TransactionStatus
+	53, // 13: twinledger.v1.GetBlockResponse.block:type_name -> twinledger.v1.Block
+	53, // 14: twinledger.v1.StreamBlocksResponse.block:type_name -> twinledger.v1.Block
+	22, // 15: twinledger.v1.ListEvidenceResponse.evidence:type_name -> twinledger.v1.Evidence
+	25, // 16: twinledger.v1.CheckPathsRequest.twins:type_name -> twinledger.v1.TwinPaths
+	2,  // 17: twinledger.v1.CheckPathsResponse.statuses:type_name -> twinledger.v1.PathStatus
+	40, // 18: twinledger.v1.PartsClaim.twins:type_name -> twinledger.v1.TwinPart
+	30, // 19: twinledger.v1.ProveRequest.head:type_name -> twinledger.v1.HeadClaim
+	31, // 20: twinledger.v1.ProveRequest.twin:type_name -> twinledger.v1.TwinClaim
+	32, // 21: twinledger.v1.ProveRequest.property:type_name -> twinledger.v1.PropertyClaim
+	33, // 22: twinledger.v1.ProveRequest.absent:type_name -> twinledger.v1.AbsentClaim
+	34, // 23: twinledger.v1.ProveRequest.history:type_name -> twinledger.v1.HistoryClaim
+	35, // 24: twinledger.v1.ProveRequest.silence:type_name -> twinledger.v1.SilenceClaim
+	36, // 25: twinledger.v1.ProveRequest.transaction:type_name -> twinledger.v1.TransactionClaim
+	37, // 26: twinledger.v1.ProveRequest.block:type_name -> twinledger.v1.BlockClaim
+	38, // 27: twinledger.v1.ProveRequest.state:type_name -> twinledger.v1.StateClaim
+	39, // 28: twinledger.v1.ProveRequest.parts:type_name -> twinledger.v1.PartsClaim
+	41, // 29: twinledger.v1.ProveRequest.updates:type_name -> twinledger.v1.UpdatesClaim
+	42, // 30: twinledger.v1.ProveRequest.block_transactions:type_name -> twinledger.v1.BlockTransactionsClaim
+	43, // 31: twinledger.v1.ProveRequest.series:type_name -> twinledger.v1.SeriesClaim
+	45, // 32: twinledger.v1.ProveRequest.false_seal:type_name -> twinledger.v1.FalseSealClaim
+	44, // 33: twinledger.v1.ProveRequest.page:type_name -> twinledger.v1.SeriesPage
+	31, // 34: twinledger.v1.ProveTwinsRequest.twins:type_name -> twinledger.v1.TwinClaim
+	6,  // 35: twinledger.v1.LedgerService.Submit:input_type -> twinledger.v1.SubmitRequest
+	8,  // 36: twinledger.v1.LedgerService.SubmitStream:input_type -> twinledger.v1.SubmitStreamRequest
+	10, // 37: twinledger.v1.LedgerService.Simulate:input_type -> twinledger.v1.SimulateRequest
+	26, // 38: twinledger.v1.LedgerService.CheckPaths:input_type -> twinledger.v1.CheckPathsRequest
+	12, // 39: twinledger.v1.LedgerService.GetTransaction:input_type -> twinledger.v1.GetTransactionRequest
+	14, // 40: twinledger.v1.LedgerService.GetBlock:input_type -> twinledger.v1.GetBlockRequest
+	16, // 41: twinledger.v1.LedgerService.StreamBlocks:input_type -> twinledger.v1.StreamBlocksRequest
+	18, // 42: twinledger.v1.LedgerService.GetHead:input_type -> twinledger.v1.GetHeadRequest
+	23, // 43: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
+	20, // 44: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
+	46, // 45: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
+	46, // 46: twinledger.v1.LedgerService.ProveStream:input_type -> twinledger.v1.ProveRequest
+	48, // 47: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
+	28, // 48: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
+	7,  // 49: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
+	9,  // 50: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
+	11, // 51: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
+	27, // 52: twinledger.v1.LedgerService.CheckPaths:output_type -> twinledger.v1.CheckPathsResponse
+	13, // 53: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
+	15, // 54: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
+	17, // 55: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
+	19, // 56: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
+	24, // 57: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
+	21, // 58: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
+	47, // 59: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
+	47, // 60: twinledger.v1.LedgerService.ProveStream:output_type -> twinledger.v1.ProveResponse
+	49, // 61: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
+	29, // 62: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
+	49, // [49:63] is the sub-list for method output_type
+	35, // [35:49] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_ledger_service_proto_init() }
@@ -3351,16 +3600,17 @@ func file_twinledger_v1_ledger_service_proto_init() {
 	}
 	file_twinledger_v1_ledger_service_proto_msgTypes[13].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[19].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[25].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[26].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[27].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[22].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[28].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[29].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[30].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[31].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[32].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[33].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[37].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[39].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[40].OneofWrappers = []any{
+	file_twinledger_v1_ledger_service_proto_msgTypes[35].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[36].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[40].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[42].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[43].OneofWrappers = []any{
 		(*ProveRequest_Head)(nil),
 		(*ProveRequest_Twin)(nil),
 		(*ProveRequest_Property)(nil),
@@ -3381,8 +3631,8 @@ func file_twinledger_v1_ledger_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_ledger_service_proto_rawDesc), len(file_twinledger_v1_ledger_service_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   45,
+			NumEnums:      3,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

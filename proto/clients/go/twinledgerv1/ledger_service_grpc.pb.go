@@ -24,6 +24,7 @@ const (
 	LedgerService_Submit_FullMethodName         = "/twinledger.v1.LedgerService/Submit"
 	LedgerService_SubmitStream_FullMethodName   = "/twinledger.v1.LedgerService/SubmitStream"
 	LedgerService_Simulate_FullMethodName       = "/twinledger.v1.LedgerService/Simulate"
+	LedgerService_CheckPaths_FullMethodName     = "/twinledger.v1.LedgerService/CheckPaths"
 	LedgerService_GetTransaction_FullMethodName = "/twinledger.v1.LedgerService/GetTransaction"
 	LedgerService_GetBlock_FullMethodName       = "/twinledger.v1.LedgerService/GetBlock"
 	LedgerService_StreamBlocks_FullMethodName   = "/twinledger.v1.LedgerService/StreamBlocks"
@@ -51,6 +52,9 @@ type LedgerServiceClient interface {
 	// answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
 	// the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
 	Simulate(ctx context.Context, in *SimulateRequest, opts ...grpc.CallOption) (*SimulateResponse, error)
+	// Says which paths take a value that is not declared public, after all acknowledged writes. A client
+	// asks enough members before it hands such a value to another member's node.
+	CheckPaths(ctx context.Context, in *CheckPathsRequest, opts ...grpc.CallOption) (*CheckPathsResponse, error)
 	// Returns the status of a transaction.
 	GetTransaction(ctx context.Context, in *GetTransactionRequest, opts ...grpc.CallOption) (*GetTransactionResponse, error)
 	// One block.
@@ -112,6 +116,16 @@ func (c *ledgerServiceClient) Simulate(ctx context.Context, in *SimulateRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SimulateResponse)
 	err := c.cc.Invoke(ctx, LedgerService_Simulate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *ledgerServiceClient) CheckPaths(ctx context.Context, in *CheckPathsRequest, opts ...grpc.CallOption) (*CheckPathsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckPathsResponse)
+	err := c.cc.Invoke(ctx, LedgerService_CheckPaths_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -245,6 +259,9 @@ type LedgerServiceServer interface {
 	// answer is this node's word, which no proof covers. Errors are as in Submit; also ACCESS_DENIED if
 	// the caller may read only a part of a twin that would be changed. Hidden twins count as absent.
 	Simulate(context.Context, *SimulateRequest) (*SimulateResponse, error)
+	// Says which paths take a value that is not declared public, after all acknowledged writes. A client
+	// asks enough members before it hands such a value to another member's node.
+	CheckPaths(context.Context, *CheckPathsRequest) (*CheckPathsResponse, error)
 	// Returns the status of a transaction.
 	GetTransaction(context.Context, *GetTransactionRequest) (*GetTransactionResponse, error)
 	// One block.
@@ -287,6 +304,9 @@ func (UnimplementedLedgerServiceServer) SubmitStream(grpc.BidiStreamingServer[Su
 }
 func (UnimplementedLedgerServiceServer) Simulate(context.Context, *SimulateRequest) (*SimulateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Simulate not implemented")
+}
+func (UnimplementedLedgerServiceServer) CheckPaths(context.Context, *CheckPathsRequest) (*CheckPathsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckPaths not implemented")
 }
 func (UnimplementedLedgerServiceServer) GetTransaction(context.Context, *GetTransactionRequest) (*GetTransactionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTransaction not implemented")
@@ -378,6 +398,24 @@ func _LedgerService_Simulate_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LedgerServiceServer).Simulate(ctx, req.(*SimulateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LedgerService_CheckPaths_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckPathsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LedgerServiceServer).CheckPaths(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LedgerService_CheckPaths_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LedgerServiceServer).CheckPaths(ctx, req.(*CheckPathsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -558,6 +596,10 @@ var LedgerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Simulate",
 			Handler:    _LedgerService_Simulate_Handler,
+		},
+		{
+			MethodName: "CheckPaths",
+			Handler:    _LedgerService_CheckPaths_Handler,
 		},
 		{
 			MethodName: "GetTransaction",

@@ -343,7 +343,7 @@ type SeriesWriteTerms struct {
 	Restricted bool `protobuf:"varint,6,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	// With `next`: whether the series has public samples.
 	HasPublic bool `protobuf:"varint,7,opt,name=has_public,json=hasPublic,proto3" json:"has_public,omitempty"`
-	// With `next`: a private series of the twin whose name differs only in case or separators.
+	// Always empty.
 	Resembles string `protobuf:"bytes,8,opt,name=resembles,proto3" json:"resembles,omitempty"`
 	// For a caller that gets no bindings: the beginning and the end of each period that is erased or
 	// has expired, ascending. Its outbox must destroy the readings that it could not deliver.

@@ -1,10 +1,7 @@
 """A warning that waits for a command's JSON, when the command cannot end as planned."""
 
-import os
-import signal
 import subprocess
 import sys
-from contextlib import suppress
 
 import pytest
 
@@ -13,7 +10,7 @@ from tests.support.cli.user import WITHIN_S
 pytestmark = pytest.mark.slow
 
 PROGRAM = """
-import errno, signal, click
+import errno, click
 from twinledger.cli.shell import output
 from twinledger.cli.shell.lazy_group import LazyGroup
 from twinledger.client.connection.warning import warn
@@ -22,7 +19,7 @@ from twinledger.inputs.findings import Finding
 @click.command()
 @click.option("--json", is_flag=True)
 def write(json):
-    warn([Finding("PRIVACY_UNCONFIRMED", "a lone word")])
+    warn([Finding("MIRROR_LAGS", "it lags")])
     {}
 
 group = LazyGroup("group", lazy_commands={{}})
@@ -31,30 +28,14 @@ group(["write", "--json"])
 """
 
 
-def run(ending: str, stderr=subprocess.PIPE):
+def run(ending: str):
     command = [sys.executable, "-c", PROGRAM.format(ending)]
-    options = {"stdout": subprocess.PIPE, "stderr": stderr, "text": True, "timeout": WITHIN_S}
+    options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, "timeout": WITHIN_S}
     return subprocess.run(command, check=False, **options)
-
-
-def test_sigterm_ends_a_command_whose_standard_error_nobody_reads():
-    reading, writing = os.pipe()
-    with os.fdopen(reading, "rb"), os.fdopen(writing, "wb") as full:
-        os.set_blocking(writing, False)
-        with suppress(BlockingIOError):
-            while True:
-                os.write(writing, bytes(4096))
-        os.set_blocking(writing, True)
-        assert run("signal.raise_signal(signal.SIGTERM)", full).returncode == -signal.SIGTERM
-
-
-def test_sigterm_shows_a_warning_whose_json_is_not_printed_yet():
-    done = run("output.warnings_json([]); signal.raise_signal(signal.SIGTERM)")
-    assert (done.returncode, done.stderr) == (-signal.SIGTERM, "Warning: a lone word\n")
 
 
 def test_a_warning_that_was_printed_is_not_repeated_when_later_output_fails():
     done = run("output.print_json_line(output.warnings_json([])); raise OSError(errno.ENOSPC, '')")
-    assert "a lone word" in done.stdout
+    assert "it lags" in done.stdout
     assert "DISK_FULL" in done.stderr
-    assert "a lone word" not in done.stderr
+    assert "it lags" not in done.stderr

@@ -108,6 +108,7 @@ class World:
         nodes = [self._node(each) for each in self.known]
         known = Mock(endpoints=nodes, by_address=lambda: [[each] for each in nodes])
         known.first.return_value = nodes[0]
+        known.member_of = lambda endpoint: endpoint.address
         twin = Twin("pump-7", "", "city", 2, b"", False, None, 1, (), (), contents=self.contents)
         self.reads.twin.return_value = self.reads.complete_twin.return_value = twin
         members: Any = [

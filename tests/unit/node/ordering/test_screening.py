@@ -31,6 +31,7 @@ from twinledger.twins.series.corrections import SampleChange
 
 PUT = op.put_content("a", "reported/x", bytes(range(32)), ["member:utility"])
 PLAIN = op.update_twin("a", set={"x": "secret"})
+MISTYPED = op.update_twin("a", set={"xx": "secret"})
 
 
 def signed(here: World, *operations: op.Operation, mark: bytes = b"") -> bytes:
@@ -63,17 +64,17 @@ def logged(height: int, *raws: bytes) -> Any:
 
 
 @looped
-async def test_a_put_in_the_log_holds_up_only_the_values_for_its_path(tmp_path: Path) -> None:
+async def test_a_put_in_the_log_holds_up_no_value_for_a_public_path(tmp_path: Path) -> None:
     with world(tmp_path) as here:
-        await execute(here, op.create_twin("a"))
+        await execute(here, op.create_twin("a", set={"y": 0}))
         question = leader_has_committed(here, 2)
         here.node.replica.unexecuted_puts.logged([logged(2, signed(here, PUT))], Block.of)
         assert await status_of(here, op.update_twin("a", set={"y": 1})) == Waiting()
         question.assert_not_called()
-        waiting = asyncio.create_task(status_of(here, PLAIN))
+        waiting = asyncio.gather(status_of(here, PLAIN), status_of(here, MISTYPED))
         await asyncio.sleep(0)
         await execute(here, PUT)
-        assert await waiting is Code.PROPERTY_IS_PRIVATE
+        assert await waiting == [Code.PROPERTY_IS_PRIVATE] * 2
 
 
 @looped
@@ -86,8 +87,9 @@ async def test_what_had_no_content_is_looked_at_again_after_a_put(tmp_path: Path
         assert await status_of(here, PLAIN) is Code.PROPERTY_IS_PRIVATE
         assert await status_of(here, op.update_twin("a", delete=["x"])) == Waiting()
         beside = op.update_twin("a", set={"y": 1})
+        await execute(here, beside)
         assert await status_of(here, beside) == Waiting()
-        await execute(here, op.put_content("a", "reported/y", bytes(32), ["member:utility"]))
+        await execute(here, op.update_twin("a", delete=["y"]))
         assert await status_of(here, beside) is Code.PROPERTY_IS_PRIVATE
 
 
@@ -121,7 +123,7 @@ async def test_a_put_in_the_log_holds_up_the_samples_of_its_name(tmp_path: Path)
 @looped
 async def test_without_a_leader_a_suspect_is_refused_for_now(tmp_path: Path) -> None:
     with world(tmp_path) as here:
-        await execute(here, op.create_twin("a"), PUT)
+        await execute(here, op.create_twin("a", set={"y": 0}), PUT)
         assert await status_of(here, PLAIN) is Code.NO_LEADER
         assert await status_of(here, op.update_twin("a", set={"y": 1})) == Waiting()
 
@@ -150,7 +152,7 @@ async def test_a_new_leader_proposes_nothing_that_it_admitted_while_it_lagged(
     with world(tmp_path) as here:
         node = here.node
         node.proposer.screening = here.submission.screening
-        await execute(here, op.create_twin("a"))
+        await execute(here, op.create_twin("a", set={"y": 0}))
         assert await status_of(here, PLAIN) == Waiting()
         node.take_block(b"of the leader before")
         node.lead()
@@ -264,7 +266,6 @@ async def test_other_values_under_the_name_of_a_private_series_must_be_declared(
         for each in ([PLAIN], [op.update_twin("a", desired={"x/y": 1})], correction):
             assert await status_of(here, *each) is Code.SERIES_IS_PRIVATE
             assert await status_of(here, *each, mark=b"PUB!") == Waiting()
-        assert await status_of(here, op.record("a", {"y": [HOUR]})) == Waiting()
         new, sample = op.create_twin("b", model=NEW_MODEL), op.record("b", {"x": [HOUR]})
         assert await status_of(here, new, sample) is Code.SERIES_IS_PRIVATE
         assert await status_of(here, sample) is Code.TWIN_NOT_FOUND
@@ -281,7 +282,7 @@ def block_of(here: World, taken: list, executed: int, proposed: int) -> list:
 async def test_no_block_has_an_admitted_sample_behind_what_makes_it_private(tmp_path, turn) -> None:
     async with under_protocol_3(tmp_path) as here:
         pool, deferring = here.node.pool, here.submission.screening.deferring
-        for each in (SAMPLE, op.retire_twin("z"), turn):
+        for each in (SAMPLE, op.create_twin("z"), turn):
             assert await status_of(here, each) == Waiting()
         sample, later, turning = pool.unhanded()
         assert block_of(here, [turning, sample, later], 2, 2) == [turning]
@@ -314,11 +315,107 @@ async def test_a_block_that_was_not_proposed_does_not_hide_the_one_before(tmp_pa
 @looped
 async def test_a_sample_that_waits_since_before_the_vote_is_held_back_too(tmp_path: Path) -> None:
     with world(tmp_path) as here:
+        await execute(here, op.create_twin("a"))
         assert await status_of(here, SAMPLE) == Waiting()
-        vote = op.propose(ground_now(here.chain), ChangeProtocol(3, 2))
-        await execute(here, vote, op.create_twin("a"))
+        await execute(here, op.propose(ground_now(here.chain), ChangeProtocol(3, 3)))
         leader_has_committed(here, 1)
         await here.submission.screening.screen_pool()
         assert await status_of(here, BIND) == Waiting()
         sample, bind = here.node.pool.unhanded()
         assert block_of(here, [bind, sample], 1, 1) == [bind]
+
+
+FILE = op.put_content("a", "file/scan", bytes(32), OURS)
+PRIVATE_DATA = {
+    "property": [PUT],
+    "erased property": [PUT, op.erase_content("a", "reported/x")],
+    "file": [FILE],
+    "series": [op.bind_series("a", ["pulse"], OURS)],
+}
+NEW_NAMES = [
+    MISTYPED,
+    op.update_twin("a", desired={"site/town": "secret"}),
+    op.update_twin("a", set={"site/floor": "secret"}),
+    op.update_twin("a", increment={"count": 1}),
+    op.record("a", {"puls": [HOUR]}),
+    op.record("a", {"flow": [HOUR], "puls": [HOUR]}),
+    op.ask_approval([MISTYPED], OURS, "please"),
+]
+
+
+@pytest.mark.parametrize("private", PRIVATE_DATA.values(), ids=PRIVATE_DATA)
+@looped
+async def test_a_new_name_beside_private_data_must_be_declared_public(tmp_path, private) -> None:
+    public = [op.update_twin("a", set={"site/town": "Ulm"}), op.record("a", {"flow": [HOUR]})]
+    async with under_protocol_3(tmp_path) as here:
+        assert await status_of(here, MISTYPED) == Waiting()  # so the twin is remembered as plain
+        await execute(here, *public, *private)
+        for each in NEW_NAMES:
+            assert await status_of(here, each) is Code.PROPERTY_IS_PRIVATE
+            assert await status_of(here, each, mark=b"PUB!") == Waiting()
+        whole = op.update_twin("a", delete=["site/town"]), op.update_twin("a", set={"site": {}})
+        for each in ([public[0]], [public[1]], whole):
+            assert await status_of(here, *each) == Waiting()
+
+
+@looped
+async def test_the_refusal_of_a_new_name_says_which_it_is_and_what_to_do(tmp_path: Path) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        await execute(here, BIND)
+        raws = [signed(here, MISTYPED), signed(here, op.record("a", {"puls": [HOUR]}))]
+        (_, first), (_, second) = await here.submission.submit(raws, CALLER)
+    common = {"twin": "a", "case": "new_name", "kept_out": "0"}
+    assert first.fields == common | {"path": "reported/xx"}
+    assert second.fields == common | {"series": "puls"}
+    assert "--public" in first.next_step
+    assert "secret" not in first.message
+
+
+@pytest.mark.parametrize("mark", [b"", b"PUB!"])
+@pytest.mark.parametrize(
+    "write",
+    [
+        op.update_twin("b", set={"x": "secret"}),
+        op.record("b", {"x": [HOUR]}),
+        op.raise_event("b", "note", "secret"),
+        op.relate("b", "feeds", "a"),
+    ],
+)
+@looped
+async def test_a_write_to_a_missing_twin_is_refused_unless_an_earlier_one_creates_it(
+    tmp_path: Path, write: op.Operation, mark: bytes
+) -> None:
+    create = op.create_twin("b")
+    with world(tmp_path) as here:
+        await execute(here, op.create_twin("a"))
+        leader_has_committed(here, 1)
+        assert await status_of(here, write, mark=mark) is Code.TWIN_NOT_FOUND
+        assert await status_of(here, create, write, mark=mark) == Waiting()
+        here.node.pool.remove(*(each.id for each in here.node.pool.unhanded()))
+        batch = [signed(here, each, mark=mark) for each in (write, create, write)]
+        before, _, behind = (status for _, status in await here.submission.submit(batch, CALLER))
+        assert (before.code, behind) == (Code.TWIN_NOT_FOUND, Waiting())
+        assert await status_of(here, write, mark=mark) == Waiting()
+        here.node.pool.remove(*(each.id for each in here.node.pool.unhanded()))
+        assert await status_of(here, write, mark=mark) is Code.TWIN_NOT_FOUND
+
+
+@looped
+async def test_a_node_that_lags_behind_a_creation_does_not_refuse_by_it(tmp_path: Path) -> None:
+    with world(tmp_path) as here:
+        leader_has_committed(here, 1)
+        waiting = asyncio.create_task(status_of(here, PLAIN))
+        await asyncio.sleep(0)
+        await execute(here, op.create_twin("a"))
+        assert await waiting == Waiting()
+
+
+@looped
+async def test_a_node_without_tls_orders_nothing_that_makes_data_private(tmp_path: Path) -> None:
+    async with under_protocol_3(tmp_path) as here:
+        await execute(here, FILE)
+        here.submission.screening.takes_private_writes = False
+        for each in (PUT, BIND, op.set_private_model("Pump", OURS)):
+            assert await status_of(here, each) is Code.PRIVACY_NEEDS_TLS
+        for each in (SAMPLE, op.erase_content("a", "file/scan")):
+            assert await status_of(here, each) == Waiting()

@@ -28,7 +28,7 @@ from twinledger.client.plans.consequences.readers import left_out
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Privacy
-from twinledger.client.sending.trusted import reports_protocol_3
+from twinledger.client.sending.trusted import require_private_series
 from twinledger.client.sending.write_terms import KnownTerms, Wanted, by_twin
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
@@ -82,18 +82,16 @@ class PrivateCourier:
 
     async def public_among(self, wanted: Wanted) -> set[Series]:
         """Does `read_terms`, and returns the series that stay public. They must get no `runs`."""
-        await self.read_terms(wanted, for_public=not self._privacy.is_asked)
+        await self.read_terms(wanted)
         unsettled = () if self._privacy.is_asked else self.terms.unsettled
         return {it for it in unsettled if not self.terms.twins[it[0]].series[it[1]].is_private}
 
-    async def read_terms(self, wanted: Wanted, *, for_public: bool = False) -> None:
+    async def read_terms(self, wanted: Wanted) -> None:
         """Reads the terms of some series, as `check` needs them."""
         session, terms = self._writer.session, self.terms
-        if self._privacy.is_asked and not session.has_protocol_3:
-            await session.linearize(self._seconds)
-            if not await session.read(partial(reports_protocol_3, session), self._seconds):
-                raise LedgerError(Code.PROTOCOL_TOO_OLD, "it needs protocol 3")
-        await terms.refresh(wanted, for_public=for_public)
+        if self._privacy.is_asked:
+            await require_private_series(session, self._seconds)
+        await terms.refresh(wanted)
         if self._seen_height is None:
             self._seen_height = terms.height
 

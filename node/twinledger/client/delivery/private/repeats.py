@@ -11,7 +11,7 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.reading.latest import with_latest
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples
-from twinledger.client.sending.disclosure import SERIES
+from twinledger.client.sending.plain_values import SERIES
 from twinledger.client.series_reads import SeriesReader
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, suppress_codes

@@ -7,7 +7,6 @@ from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.committing import submit_surely
 from twinledger.client.delivery.private.courier import PrivateCourier
-from twinledger.client.delivery.private.oversights import check_call
 from twinledger.client.delivery.private.repeats import checked_times
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
@@ -48,15 +47,14 @@ class PrivateWrite:
     async def of(
         cls, writer: Writer, twin_id: str, series: str, privacy: Privacy, *, may_begin: bool
     ) -> Self | None:
-        """Returns None if the samples are public. It needs protocol 3; raises as `check_call`."""
+        """Returns None if the samples are public. It needs protocol 3."""
         wanted = {
             str(names.twin_id(twin_id)): [names.path(series, writer.session.limits.max_path_depth)]
         }
         courier = PrivateCourier(
             writer, privacy, None, seen_height=None if may_begin else 0, is_strict=True
         )
-        if public := await courier.public_among(wanted):
-            await check_call(writer.session, public, None)
+        if await courier.public_among(wanted):
             return None
         return cls(writer, courier, twin_id, series)
 

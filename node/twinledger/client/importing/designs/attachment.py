@@ -36,7 +36,7 @@ class Attachment(NamedTuple):
         self, client: Client, choices: Choices, delivery: Delivery, seconds: float | None
     ) -> None:
         """Attaches it."""
-        contents = Contents(*client, Opener(client.session, client.reads))
+        contents = Contents(*client, Opener(client.session))
         receipt = await contents.attach(
             self.twin_id,
             self.path,
@@ -69,7 +69,7 @@ async def plan_attachment(
             text += " Add --attach-for READER to replace it."
             comparison.warnings.append(Finding("ATTACHMENT_OUTDATED", text, twin=design.id))
         return None
-    opener, path = Opener(client.session, client.reads), revision.file.design.path
+    opener, path = Opener(client.session), revision.file.design.path
     readers = await Stager(client.writer, opener).readers(asked)
     if stored and stored[0].readers == readers:
         (opened,) = await opener.records(stored, seconds, is_past=False)

@@ -86,7 +86,7 @@ class Origins:
         request = twin_requests.history(twin_id, versions.start - 1)
         waiting = GetTwinRequest(twin_id=twin_id, min_height=session.seen.height)
         seconds = session.seconds(None)
-        for node in await Holders(session, reads).nodes((), None):
+        for node in Holders(session).nodes(()):
             with suppress(grpc.RpcError):  # the proven read reports any lasting cause
                 await node.twins.GetTwin(waiting, timeout=seconds)
                 while left := versions[-1] - request.after_version:

@@ -78,13 +78,13 @@ class FhirImport(Standard):
         member = member_of(client.writer.sender.signer().identity)
         await _require_no_retention(client, member)
         self._register = Register(member, self.choices.source, self._new_key)
-        opener = Opener(client.session, client.reads)
+        opener = Opener(client.session)
         await self._register.read(client.session, client.reads, opener, self.timeout_seconds)
         self._located = locate([each.content for each in self.entries], self._register)
 
     async def compare(self, client: Client, comparison: Comparison) -> None:
         """Plans the twins, their files and values, and their series."""
-        register, opener = self._register, Opener(client.session, client.reads)
+        register, opener = self._register, Opener(client.session)
         readers = await self._readers(client, opener)
         dossiers = await self._dossiers(client, opener)
         filing = Filing(comparison, register, dossiers, readers, self._located)

@@ -71,7 +71,7 @@ async def send_update(
         sources[update.readers] = sorted(value_sources(changes, limits), key=lambda it: it.path)
     for log in (each for each in update.logs if each.added):
         sources[log.readers or update.readers] += log.sources()
-    stager, puts = Stager(client.writer, Opener(client.session, client.reads)), list[Operation]()
+    stager, puts = Stager(client.writer, Opener(client.session)), list[Operation]()
     for readers, own in sources.items():
         puts += await stager.stage(twin_id, own, Terms(readers, update.copies, None, None, seconds))
     version = update.twin.version if update.twin else 1
@@ -98,7 +98,7 @@ async def destroy_leftovers(
     """
     await client.session.linearize(seconds)
     twin = await client.reads.complete_twin(twin_id, seconds)
-    dossier, opener = Dossier(twin_id, twin, [RESULTS]), Opener(client.session, client.reads)
+    dossier, opener = Dossier(twin_id, twin, [RESULTS]), Opener(client.session)
     await dossier.read(client.session, opener.holders, seconds)
     if not (leftovers := dossier.leftovers(names, register.patients_of)):
         return None

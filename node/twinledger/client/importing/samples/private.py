@@ -13,7 +13,6 @@ from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
 from twinledger.client.delivery.private.choosing import Chooser
-from twinledger.client.delivery.private.oversights import begins_in_public
 from twinledger.client.delivery.private.sorting import Sorter
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.lookups import whole
@@ -75,8 +74,9 @@ class PrivatePlan:
     async def find(self, asked: Privacy) -> None:
         """Decides which series are private, after the twins were compared."""
         staging = self._staging
-        binds = asked.is_asked or any(each.was_private for each in staging.series.values())
-        await self._known.refresh(by_twin(staging.series), for_public=not binds)
+        if asked.is_asked or any(each.was_private for each in staging.series.values()):
+            self._writer.session.check_private_write()
+        await self._known.refresh(by_twin(staging.series))
         staging.seen_height = staging.seen_height or self._known.height
         await self._foresee(self._comparison.models.keys() - self._comparison.existing.keys())
         for key, series in staging.series.items():
@@ -135,7 +135,7 @@ class PrivatePlan:
     def may_be_oversight(self, series: StagedSeries) -> bool:
         """Returns whether a file would begin a public series on a twin with private ones."""
         has_private = bool(self._known.twins[series.twin_id].number)
-        return has_private and not series.is_from_ledger and begins_in_public(self._terms(series))
+        return has_private and not series.is_from_ledger and self._terms(series).is_new_and_public
 
     def is_bound(self, series: StagedSeries) -> bool:
         """Returns whether a series may have private samples."""

@@ -3,20 +3,13 @@
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
-import grpc
-
-from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import UNCHECKED, harmless
 from twinledger.client.reading.best_effort import some
 from twinledger.client.sending.consent import current_consent
-from twinledger.client.sending.trusted import (
-    has_private_series,
-    is_protocol_3_confirmed,
-    trusted_answers,
-)
+from twinledger.client.sending.trusted import has_private_series, trusted_answers
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import write_terms_pb2 as pb
@@ -62,24 +55,12 @@ async def _ask(
     session: Session, operations: Iterable[Operation], seconds: float | None
 ) -> pb.FindBlindRulesResponse:
     request = pb.FindBlindRulesRequest(operations=[it.SerializeToString() for it in operations])
-
-    async def call(node: RemoteNode, seconds: float) -> pb.FindBlindRulesResponse:
-        try:
-            return await node.segments.FindBlindRules(request, timeout=seconds)
-        except grpc.aio.AioRpcError as error:
-            if error.code() is not grpc.StatusCode.UNIMPLEMENTED or is_protocol_3_confirmed(
-                session
-            ):
-                raise
-            return pb.FindBlindRulesResponse()  # its release has no private series
-
     answers = await trusted_answers(
         session,
-        call,
+        lambda node, left: node.segments.FindBlindRules(request, timeout=left),
         pb.FindBlindRulesResponse.SerializeToString,
         seconds,
         members=session.nodes.needed,  # this answer releases no sample
-        takes_lone_word=True,
     )
     return answers[0]
 

@@ -142,9 +142,7 @@ class RuleCache:
         """Returns the read of the rules that is under way, or begins one."""
         if (task := self._reading) is None or task.done():
             self._reading = task = asyncio.create_task(self._read())
-            self._session.tasks.add(task)
-            task.add_done_callback(self._session.tasks.discard)
-            task.add_done_callback(lambda it: it.cancelled() or it.exception())  # if none waits
+            self._session.keep_until_closed(task)
         return task
 
     async def _read(self) -> None:

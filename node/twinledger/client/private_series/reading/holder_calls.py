@@ -45,7 +45,7 @@ class HolderCalls:
         self.session: Session = session
         self.reads: Reads = reads
         self.seconds: float | None = seconds
-        self._holders = Holders(session, reads)
+        self._holders = Holders(session)
         self._failed: set[RemoteNode] = set()
 
     def is_own(self, node: RemoteNode) -> bool:
@@ -122,7 +122,7 @@ class HolderCalls:
         return answers, failures, own
 
     async def _nodes(self, readers: list[str]) -> list[RemoteNode]:
-        own = await self._holders.nodes((), self.seconds)
+        own = self._holders.nodes(())
         every = [node for group in self.session.nodes.by_address() for node in group]
         others = [it for it in every if is_holder(readers, self._holders.member(it))]
         if nodes := dict.fromkeys(own + others):

@@ -144,6 +144,7 @@ export type Code =
   | "BAD_SEAL"
   | "CONTENT_MISMATCH"
   | "CONTENT_UNAVAILABLE"
+  | "PRIVACY_NEEDS_TLS"
   | "CONTENT_LOST"
   | "ERASURE_UNCONFIRMED"
   | "HOLDER_REFUSED"
@@ -388,6 +389,7 @@ export type Code =
   | "APPROVAL_NOT_NEEDED"
   | "NO_LEDGER_NAMED"
   | "CONNECTION_LOST"
+  | "NODE_NOT_TRUSTED"
   | "TLS_REQUIRED"
   | "TLS_MISSING"
   | "CERTIFICATE_MISMATCH"
@@ -542,7 +544,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   READERS_DIFFER: {"sentence": "You did not name the present readers of the private value, file or series", "nextStep": "Name the present readers, or change them first with `twinledger twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE` or `twinledger twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE`."},
   BAD_READERS: {"sentence": "The readers are not allowed", "nextStep": "Name 1 to 32 members or identities that exist, as member:NAME or identity:MEMBER/NAME, each once; `twinledger consortium show --profile PROFILE` lists the members. What everyone may read is an ordinary property."},
   READER_LEFT: {"sentence": "The reader's member is not in the consortium any more", "nextStep": "Leave that reader out. It gets nothing new, and nobody can make it delete what it has."},
-  PROPERTY_IS_PRIVATE: {"sentence": "The property is private, and cannot be changed in public", "nextStep": "For a private series, use REST or the Python SDK: this client has none. In other cases: Set it for its readers, or use another name. --public, or the option public in a program, publishes a sample of that name, or a value for a path that was erased. If the transaction is in a block, every member can see its values."},
+  PROPERTY_IS_PRIVATE: {"sentence": "The write could publish a private value", "nextStep": "For a private series, use REST or the Python SDK: this client has none. In other cases: Set it for its readers, or use another name. --public, or the option public in a program, publishes a sample of that name, or a value for a path that was erased. If the transaction is in a block, every member can see its values.", "specialCase": ["new_name", "is new, and its twin has private data", "Check its name. To keep it private, name its readers (--for, readers). To show it to every member for ever, declare it public (--public, public)."]},
   PROPERTY_IS_PUBLIC: {"sentence": "The property is public, and cannot be private as well", "nextStep": "Use another name, or delete the public property first. Its old values stay in the history for every member."},
   TOO_MUCH_CONTENT: {"sentence": "The twin has too many private values and files", "nextStep": "Use a name again, or use another twin. Erased ones count too."},
   SERIES_IS_PRIVATE: {"sentence": "The series is private", "nextStep": "Only its readers see its samples, and it takes no public ones. To read it, ask its owner. To write it, use the command line, the Python SDK or REST of a release after 1.1.0."},
@@ -553,6 +555,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   BAD_SEAL: {"sentence": "The seal does not fit the day's segments and seals", "nextStep": "Another seal may have come first. A mirror reads the day again by itself."},
   CONTENT_MISMATCH: {"sentence": "The bytes are not those that the ledger vouches for", "nextStep": "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed."},
   CONTENT_UNAVAILABLE: {"sentence": "No holder can deliver the private value or file now", "nextStep": "Try again later; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` says which members have it.", "waitingHelps": true},
+  PRIVACY_NEEDS_TLS: {"sentence": "These nodes run without TLS, so they could keep nothing private", "nextStep": "For private values, files and series, start a devnet without --insecure."},
   CONTENT_LOST: {"sentence": "No member of the consortium has the private value or file any more", "nextStep": "Ask whoever kept a copy to set or attach it again."},
   ERASURE_UNCONFIRMED: {"sentence": "The destruction of the private data is not confirmed", "nextStep": "Ask the holders to start their nodes and mirrors; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` shows who owes a confirmation."},
   HOLDER_REFUSED: {"sentence": "Too few holders stored the private value or file, so nothing was changed", "nextStep": "Try again when they can take it, or accept a single copy for now with --copies 1.", "waitingHelps": true},
@@ -797,6 +800,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   APPROVAL_NOT_NEEDED: {"sentence": "No approval was asked for, because none is needed", "nextStep": "Nothing was sent. Do it without --ask, or name who is to approve it with --approver."},
   NO_LEDGER_NAMED: {"sentence": "The command does not say which ledger to use", "nextStep": "Add --profile with the profile file that your admin gave you, or --devnet with the folder of a trial ledger; TWINLEDGER_PROFILE or TWINLEDGER_DEVNET sets it for all commands. To start a trial ledger: `twinledger devnet up --dir DEVNET`."},
   CONNECTION_LOST: {"sentence": "The node could not be reached, or the connection broke", "nextStep": "Check that the node runs and that its address is right, or name another node. Sending the same signed transaction again is always safe.", "waitingHelps": true},
+  NODE_NOT_TRUSTED: {"sentence": "Another member's node could get a private value by denying that it is private", "nextStep": "Nothing was sent. Reach your own member's node, or name a member that may see all your values at the top of the profile: trust = [\"MEMBER\"]."},
   TLS_REQUIRED: {"sentence": "The node takes only encrypted connections (TLS), and this one is not", "nextStep": "Name a profile with the node's certificate instead of an address alone."},
   TLS_MISSING: {"sentence": "The node does not encrypt connections (TLS), and this side expects it to", "nextStep": "Check the address; a devnet made with --insecure has a profile that says so."},
   CERTIFICATE_MISMATCH: {"sentence": "The node's TLS certificate is not the expected one, so it may be another machine", "nextStep": "Check the address; if the node has a new certificate, get a fresh profile."},

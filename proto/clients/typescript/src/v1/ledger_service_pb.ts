@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/ledger_service.proto.
  */
 export const file_twinledger_v1_ledger_service: GenFile = /*@__PURE__*/
-  fileDesc("CiJ0d2lubGVkZ2VyL3YxL2xlZGdlcl9zZXJ2aWNlLnByb3RvEg10d2lubGVkZ2VyLnYxInkKEVRyYW5zYWN0aW9uU3RhdHVzEhYKDnRyYW5zYWN0aW9uX2lkGAEgASgMEiMKBXN0YWdlGAIgASgOMhQudHdpbmxlZGdlci52MS5TdGFnZRInCgdyZWNlaXB0GAMgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSEQoJbmV4dF9zdGVwGAMgASgJEhYKDnJldHJ5X2FmdGVyX3VzGAQgASgDEjAKBmZpZWxkcxgFIAMoCzIgLnR3aW5sZWRnZXIudjEuRXJyb3IuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoMU3VibWl0UmVzdWx0EhAKCHNlcXVlbmNlGAEgASgEEjIKBnN0YXR1cxgCIAEoCzIgLnR3aW5sZWRnZXIudjEuVHJhbnNhY3Rpb25TdGF0dXNIABIlCgVlcnJvchgDIAEoCzIULnR3aW5sZWRnZXIudjEuRXJyb3JIAEIICgZyZXN1bHQiTgoNU3VibWl0UmVxdWVzdBITCgt0cmFuc2FjdGlvbhgBIAEoDBIoCgh3YWl0X2ZvchgCIAEoDjIWLnR3aW5sZWRnZXIudjEuV2FpdEZvciJCCg5TdWJtaXRSZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIlUKE1N1Ym1pdFN0cmVhbVJlcXVlc3QSFAoMdHJhbnNhY3Rpb25zGAEgAygMEigKCHdhaXRfZm9yGAIgASgOMhYudHdpbmxlZGdlci52MS5XYWl0Rm9yIkQKFFN1Ym1pdFN0cmVhbVJlc3BvbnNlEiwKB3Jlc3VsdHMYASADKAsyGy50d2lubGVkZ2VyLnYxLlN1Ym1pdFJlc3VsdCJMCg9TaW11bGF0ZVJlcXVlc3QSEgoKb3BlcmF0aW9ucxgBIAMoDBISCgpjb19hdXRob3JzGAIgAygJEhEKCWlzX3B1YmxpYxgDIAEoCCKEAQoQU2ltdWxhdGVSZXNwb25zZRInCgdyZWNlaXB0GAEgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0EiMKBmJlZm9yZRgCIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIiCgVhZnRlchgDIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbiIvChVHZXRUcmFuc2FjdGlvblJlcXVlc3QSFgoOdHJhbnNhY3Rpb25faWQYASABKAwiSgoWR2V0VHJhbnNhY3Rpb25SZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIiEKD0dldEJsb2NrUmVxdWVzdBIOCgZoZWlnaHQYASABKAQiNwoQR2V0QmxvY2tSZXNwb25zZRIjCgVibG9jaxgBIAEoCzIULnR3aW5sZWRnZXIudjEuQmxvY2siUAoTU3RyZWFtQmxvY2tzUmVxdWVzdBITCgtmcm9tX2hlaWdodBgBIAEoBBIWCgl0b19oZWlnaHQYAiABKARIAIgBAUIMCgpfdG9faGVpZ2h0IjsKFFN0cmVhbUJsb2Nrc1Jlc3BvbnNlEiMKBWJsb2NrGAEgASgLMhQudHdpbmxlZGdlci52MS5CbG9jayIkCg5HZXRIZWFkUmVxdWVzdBISCgptaW5faGVpZ2h0GAEgASgEIocBCg9HZXRIZWFkUmVzcG9uc2USEAoIY2hhaW5faWQYASABKAwSDgoGaGVhZGVyGAIgASgMEhMKC2hlYWRlcl9oYXNoGAMgASgMEg4KBmhlaWdodBgEIAEoBBITCgtjZXJ0aWZpY2F0ZRgFIAEoDBIYChBjZXJ0aWZpZWRfaGVpZ2h0GAYgASgEIhUKE0xpc3RFdmlkZW5jZVJlcXVlc3QiQQoUTGlzdEV2aWRlbmNlUmVzcG9uc2USKQoIZXZpZGVuY2UYASADKAsyFy50d2lubGVkZ2VyLnYxLkV2aWRlbmNlInoKCEV2aWRlbmNlEg8KB3dpdG5lc3MYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIPCgdjb250ZW50GAMgASgMEiAKE2Rpc3F1YWxpZmllZF9oZWlnaHQYBCABKARIAIgBAUIWChRfZGlzcXVhbGlmaWVkX2hlaWdodCIlChJHZXRIZWlnaHRBdFJlcXVlc3QSDwoHdGltZV91cxgBIAEoAyIlChNHZXRIZWlnaHRBdFJlc3BvbnNlEg4KBmhlaWdodBgBIAEoBCIWChRHZXRSZWFkSGVpZ2h0UmVxdWVzdCInChVHZXRSZWFkSGVpZ2h0UmVzcG9uc2USDgoGaGVpZ2h0GAEgASgEIgsKCUhlYWRDbGFpbSJOCglUd2luQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgZoZWlnaHQYAiABKARIAIgBARIQCghyZWFkYWJsZRgDIAEoCEIJCgdfaGVpZ2h0Ik0KDVByb3BlcnR5Q2xhaW0SDwoHdHdpbl9pZBgBIAEoCRILCgNrZXkYAiABKAkSEwoGaGVpZ2h0GAMgASgESACIAQFCCQoHX2hlaWdodCI+CgtBYnNlbnRDbGFpbRIPCgd0d2luX2lkGAEgASgJEhMKBmhlaWdodBgCIAEoBEgAiAEBQgkKB19oZWlnaHQiPwoMSGlzdG9yeUNsYWltEg8KB3R3aW5faWQYASABKAkSEwoGaGVpZ2h0GAIgASgESACIAQFCCQoHX2hlaWdodCJaCgxTaWxlbmNlQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgtmcm9tX2hlaWdodBgCIAEoBBIWCgl0b19oZWlnaHQYAyABKARIAIgBAUIMCgpfdG9faGVpZ2h0IioKEFRyYW5zYWN0aW9uQ2xhaW0SFgoOdHJhbnNhY3Rpb25faWQYASABKAwiHAoKQmxvY2tDbGFpbRIOCgZoZWlnaHQYASABKAQiTwoKU3RhdGVDbGFpbRIMCgRrZXlzGAEgAygMEhMKBmhlaWdodBgCIAEoBEgAiAEBEhMKC3B1YmxpY19wYXJ0GAMgASgIQgkKB19oZWlnaHQiVAoKUGFydHNDbGFpbRImCgV0d2lucxgBIAMoCzIXLnR3aW5sZWRnZXIudjEuVHdpblBhcnQSEwoGaGVpZ2h0GAIgASgESACIAQFCCQoHX2hlaWdodCIpCghUd2luUGFydBIPCgd0d2luX2lkGAEgASgJEgwKBGtleXMYAiADKAkiSQoMVXBkYXRlc0NsYWltEg8KB3R3aW5faWQYASABKAkSFQoNYWZ0ZXJfdmVyc2lvbhgCIAEoBBIRCglwYWdlX3NpemUYAyABKA0iOQoWQmxvY2tUcmFuc2FjdGlvbnNDbGFpbRIOCgZoZWlnaHQYASABKAQSDwoHaW5kZXhlcxgCIAMoDSKwAQoLU2VyaWVzQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRIOCgZzZXJpZXMYAiABKAkSDwoHZnJvbV91cxgDIAEoAxINCgV0b191cxgEIAEoAxIOCgZkZXRhaWwYBSABKAkSEwoGaGVpZ2h0GAYgASgESACIAQESGAoQd2l0aG91dF9iaW5kaW5ncxgHIAMoDRIWCg53aXRob3V0X3B1YmxpYxgIIAEoCEIJCgdfaGVpZ2h0IkYKClNlcmllc1BhZ2USEgoKZmlyc3RfZmlsZRgBIAEoDRITCgtvbmx5X251bWJlchgCIAEoCBIPCgdzZXZlcmFsGAMgAygJIl4KDkZhbHNlU2VhbENsYWltEg8KB3R3aW5faWQYASABKAkSDgoGc2VyaWVzGAIgASgJEgsKA2RheRgDIAEoDRITCgZoZWlnaHQYBCABKARIAIgBAUIJCgdfaGVpZ2h0IsoGCgxQcm92ZVJlcXVlc3QSKAoEaGVhZBgBIAEoCzIYLnR3aW5sZWRnZXIudjEuSGVhZENsYWltSAASKAoEdHdpbhgCIAEoCzIYLnR3aW5sZWRnZXIudjEuVHdpbkNsYWltSAASMAoIcHJvcGVydHkYAyABKAsyHC50d2lubGVkZ2VyLnYxLlByb3BlcnR5Q2xhaW1IABIsCgZhYnNlbnQYBCABKAsyGi50d2lubGVkZ2VyLnYxLkFic2VudENsYWltSAASLgoHaGlzdG9yeRgFIAEoCzIbLnR3aW5sZWRnZXIudjEuSGlzdG9yeUNsYWltSAASLgoHc2lsZW5jZRgGIAEoCzIbLnR3aW5sZWRnZXIudjEuU2lsZW5jZUNsYWltSAASNgoLdHJhbnNhY3Rpb24YByABKAsyHy50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uQ2xhaW1IABIqCgVibG9jaxgJIAEoCzIZLnR3aW5sZWRnZXIudjEuQmxvY2tDbGFpbUgAEioKBXN0YXRlGAogASgLMhkudHdpbmxlZGdlci52MS5TdGF0ZUNsYWltSAASKgoFcGFydHMYCyABKAsyGS50d2lubGVkZ2VyLnYxLlBhcnRzQ2xhaW1IABIuCgd1cGRhdGVzGAwgASgLMhsudHdpbmxlZGdlci52MS5VcGRhdGVzQ2xhaW1IABJDChJibG9ja190cmFuc2FjdGlvbnMYDSABKAsyJS50d2lubGVkZ2VyLnYxLkJsb2NrVHJhbnNhY3Rpb25zQ2xhaW1IABIsCgZzZXJpZXMYEiABKAsyGi50d2lubGVkZ2VyLnYxLlNlcmllc0NsYWltSAASMwoKZmFsc2Vfc2VhbBgUIAEoCzIdLnR3aW5sZWRnZXIudjEuRmFsc2VTZWFsQ2xhaW1IABIUCgx0cnVzdGVkX3NpemUYCCABKAQSEgoKdW5kZXJfc2l6ZRgOIAEoBBISCgptaW5faGVpZ2h0GA8gASgEEg8KB3NldHRsZWQYECABKAgSEQoJd2l0aF9oZWFkGBEgASgIEicKBHBhZ2UYHiABKAsyGS50d2lubGVkZ2VyLnYxLlNlcmllc1BhZ2VCBwoFY2xhaW0iXQoNUHJvdmVSZXNwb25zZRIOCgZidW5kbGUYASABKAwSDQoFY2xhaW0YAiABKAwSGgoSdW5jZXJ0aWZpZWRfaGVpZ2h0GAMgASgEEhEKCW5leHRfZmlsZRgEIAEoDSJQChFQcm92ZVR3aW5zUmVxdWVzdBInCgV0d2lucxgBIAMoCzIYLnR3aW5sZWRnZXIudjEuVHdpbkNsYWltEhIKCnVuZGVyX3NpemUYAiABKAQiJAoSUHJvdmVUd2luc1Jlc3BvbnNlEg4KBmNsYWltcxgBIAMoDCpmCgdXYWl0Rm9yEhgKFFdBSVRfRk9SX1VOU1BFQ0lGSUVEEAASEQoNV0FJVF9GT1JfTk9ORRABEhYKEldBSVRfRk9SX0NPTU1JVFRFRBACEhYKEldBSVRfRk9SX0NFUlRJRklFRBADKpUBCgVTdGFnZRIVChFTVEFHRV9VTlNQRUNJRklFRBAAEhEKDVNUQUdFX1VOS05PV04QARIRCg1TVEFHRV9QRU5ESU5HEAISEwoPU1RBR0VfQ09NTUlUVEVEEAMSEgoOU1RBR0VfUkVKRUNURUQQBBIRCg1TVEFHRV9FWFBJUkVEEAUSEwoPU1RBR0VfQ0VSVElGSUVEEAYywQgKDUxlZGdlclNlcnZpY2USRQoGU3VibWl0EhwudHdpbmxlZGdlci52MS5TdWJtaXRSZXF1ZXN0Gh0udHdpbmxlZGdlci52MS5TdWJtaXRSZXNwb25zZRJbCgxTdWJtaXRTdHJlYW0SIi50d2lubGVkZ2VyLnYxLlN1Ym1pdFN0cmVhbVJlcXVlc3QaIy50d2lubGVkZ2VyLnYxLlN1Ym1pdFN0cmVhbVJlc3BvbnNlKAEwARJLCghTaW11bGF0ZRIeLnR3aW5sZWRnZXIudjEuU2ltdWxhdGVSZXF1ZXN0Gh8udHdpbmxlZGdlci52MS5TaW11bGF0ZVJlc3BvbnNlEl0KDkdldFRyYW5zYWN0aW9uEiQudHdpbmxlZGdlci52MS5HZXRUcmFuc2FjdGlvblJlcXVlc3QaJS50d2lubGVkZ2VyLnYxLkdldFRyYW5zYWN0aW9uUmVzcG9uc2USSwoIR2V0QmxvY2sSHi50d2lubGVkZ2VyLnYxLkdldEJsb2NrUmVxdWVzdBofLnR3aW5sZWRnZXIudjEuR2V0QmxvY2tSZXNwb25zZRJZCgxTdHJlYW1CbG9ja3MSIi50d2lubGVkZ2VyLnYxLlN0cmVhbUJsb2Nrc1JlcXVlc3QaIy50d2lubGVkZ2VyLnYxLlN0cmVhbUJsb2Nrc1Jlc3BvbnNlMAESSAoHR2V0SGVhZBIdLnR3aW5sZWRnZXIudjEuR2V0SGVhZFJlcXVlc3QaHi50d2lubGVkZ2VyLnYxLkdldEhlYWRSZXNwb25zZRJUCgtHZXRIZWlnaHRBdBIhLnR3aW5sZWRnZXIudjEuR2V0SGVpZ2h0QXRSZXF1ZXN0GiIudHdpbmxlZGdlci52MS5HZXRIZWlnaHRBdFJlc3BvbnNlElcKDExpc3RFdmlkZW5jZRIiLnR3aW5sZWRnZXIudjEuTGlzdEV2aWRlbmNlUmVxdWVzdBojLnR3aW5sZWRnZXIudjEuTGlzdEV2aWRlbmNlUmVzcG9uc2USQgoFUHJvdmUSGy50d2lubGVkZ2VyLnYxLlByb3ZlUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuUHJvdmVSZXNwb25zZRJMCgtQcm92ZVN0cmVhbRIbLnR3aW5sZWRnZXIudjEuUHJvdmVSZXF1ZXN0GhwudHdpbmxlZGdlci52MS5Qcm92ZVJlc3BvbnNlKAEwARJRCgpQcm92ZVR3aW5zEiAudHdpbmxlZGdlci52MS5Qcm92ZVR3aW5zUmVxdWVzdBohLnR3aW5sZWRnZXIudjEuUHJvdmVUd2luc1Jlc3BvbnNlEloKDUdldFJlYWRIZWlnaHQSIy50d2lubGVkZ2VyLnYxLkdldFJlYWRIZWlnaHRSZXF1ZXN0GiQudHdpbmxlZGdlci52MS5HZXRSZWFkSGVpZ2h0UmVzcG9uc2VCQkISTGVkZ2VyU2VydmljZVByb3RvUAFaKnR3aW5sZWRnZXIuZXhhbXBsZS90d2lubGVkZ2VyL3R3aW5sZWRnZXJ2MWIGcHJvdG8z", [file_twinledger_v1_block, file_twinledger_v1_twin_service]);
+  fileDesc("CiJ0d2lubGVkZ2VyL3YxL2xlZGdlcl9zZXJ2aWNlLnByb3RvEg10d2lubGVkZ2VyLnYxInkKEVRyYW5zYWN0aW9uU3RhdHVzEhYKDnRyYW5zYWN0aW9uX2lkGAEgASgMEiMKBXN0YWdlGAIgASgOMhQudHdpbmxlZGdlci52MS5TdGFnZRInCgdyZWNlaXB0GAMgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSEQoJbmV4dF9zdGVwGAMgASgJEhYKDnJldHJ5X2FmdGVyX3VzGAQgASgDEjAKBmZpZWxkcxgFIAMoCzIgLnR3aW5sZWRnZXIudjEuRXJyb3IuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoMU3VibWl0UmVzdWx0EhAKCHNlcXVlbmNlGAEgASgEEjIKBnN0YXR1cxgCIAEoCzIgLnR3aW5sZWRnZXIudjEuVHJhbnNhY3Rpb25TdGF0dXNIABIlCgVlcnJvchgDIAEoCzIULnR3aW5sZWRnZXIudjEuRXJyb3JIAEIICgZyZXN1bHQiTgoNU3VibWl0UmVxdWVzdBITCgt0cmFuc2FjdGlvbhgBIAEoDBIoCgh3YWl0X2ZvchgCIAEoDjIWLnR3aW5sZWRnZXIudjEuV2FpdEZvciJCCg5TdWJtaXRSZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIlUKE1N1Ym1pdFN0cmVhbVJlcXVlc3QSFAoMdHJhbnNhY3Rpb25zGAEgAygMEigKCHdhaXRfZm9yGAIgASgOMhYudHdpbmxlZGdlci52MS5XYWl0Rm9yIkQKFFN1Ym1pdFN0cmVhbVJlc3BvbnNlEiwKB3Jlc3VsdHMYASADKAsyGy50d2lubGVkZ2VyLnYxLlN1Ym1pdFJlc3VsdCJMCg9TaW11bGF0ZVJlcXVlc3QSEgoKb3BlcmF0aW9ucxgBIAMoDBISCgpjb19hdXRob3JzGAIgAygJEhEKCWlzX3B1YmxpYxgDIAEoCCKEAQoQU2ltdWxhdGVSZXNwb25zZRInCgdyZWNlaXB0GAEgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0EiMKBmJlZm9yZRgCIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIiCgVhZnRlchgDIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbiIvChVHZXRUcmFuc2FjdGlvblJlcXVlc3QSFgoOdHJhbnNhY3Rpb25faWQYASABKAwiSgoWR2V0VHJhbnNhY3Rpb25SZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIiEKD0dldEJsb2NrUmVxdWVzdBIOCgZoZWlnaHQYASABKAQiNwoQR2V0QmxvY2tSZXNwb25zZRIjCgVibG9jaxgBIAEoCzIULnR3aW5sZWRnZXIudjEuQmxvY2siUAoTU3RyZWFtQmxvY2tzUmVxdWVzdBITCgtmcm9tX2hlaWdodBgBIAEoBBIWCgl0b19oZWlnaHQYAiABKARIAIgBAUIMCgpfdG9faGVpZ2h0IjsKFFN0cmVhbUJsb2Nrc1Jlc3BvbnNlEiMKBWJsb2NrGAEgASgLMhQudHdpbmxlZGdlci52MS5CbG9jayIkCg5HZXRIZWFkUmVxdWVzdBISCgptaW5faGVpZ2h0GAEgASgEIocBCg9HZXRIZWFkUmVzcG9uc2USEAoIY2hhaW5faWQYASABKAwSDgoGaGVhZGVyGAIgASgMEhMKC2hlYWRlcl9oYXNoGAMgASgMEg4KBmhlaWdodBgEIAEoBBITCgtjZXJ0aWZpY2F0ZRgFIAEoDBIYChBjZXJ0aWZpZWRfaGVpZ2h0GAYgASgEIhUKE0xpc3RFdmlkZW5jZVJlcXVlc3QiQQoUTGlzdEV2aWRlbmNlUmVzcG9uc2USKQoIZXZpZGVuY2UYASADKAsyFy50d2lubGVkZ2VyLnYxLkV2aWRlbmNlInoKCEV2aWRlbmNlEg8KB3dpdG5lc3MYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIPCgdjb250ZW50GAMgASgMEiAKE2Rpc3F1YWxpZmllZF9oZWlnaHQYBCABKARIAIgBAUIWChRfZGlzcXVhbGlmaWVkX2hlaWdodCIlChJHZXRIZWlnaHRBdFJlcXVlc3QSDwoHdGltZV91cxgBIAEoAyIlChNHZXRIZWlnaHRBdFJlc3BvbnNlEg4KBmhlaWdodBgBIAEoBCJRCglUd2luUGF0aHMSDwoHdHdpbl9pZBgBIAEoCRINCgVwYXRocxgCIAMoCRIWCgluZXdfbW9kZWwYAyABKAlIAIgBAUIMCgpfbmV3X21vZGVsIjwKEUNoZWNrUGF0aHNSZXF1ZXN0EicKBXR3aW5zGAEgAygLMhgudHdpbmxlZGdlci52MS5Ud2luUGF0aHMiQQoSQ2hlY2tQYXRoc1Jlc3BvbnNlEisKCHN0YXR1c2VzGAEgAygOMhkudHdpbmxlZGdlci52MS5QYXRoU3RhdHVzIhYKFEdldFJlYWRIZWlnaHRSZXF1ZXN0IicKFUdldFJlYWRIZWlnaHRSZXNwb25zZRIOCgZoZWlnaHQYASABKAQiCwoJSGVhZENsYWltIk4KCVR3aW5DbGFpbRIPCgd0d2luX2lkGAEgASgJEhMKBmhlaWdodBgCIAEoBEgAiAEBEhAKCHJlYWRhYmxlGAMgASgIQgkKB19oZWlnaHQiTQoNUHJvcGVydHlDbGFpbRIPCgd0d2luX2lkGAEgASgJEgsKA2tleRgCIAEoCRITCgZoZWlnaHQYAyABKARIAIgBAUIJCgdfaGVpZ2h0Ij4KC0Fic2VudENsYWltEg8KB3R3aW5faWQYASABKAkSEwoGaGVpZ2h0GAIgASgESACIAQFCCQoHX2hlaWdodCI/CgxIaXN0b3J5Q2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgZoZWlnaHQYAiABKARIAIgBAUIJCgdfaGVpZ2h0IloKDFNpbGVuY2VDbGFpbRIPCgd0d2luX2lkGAEgASgJEhMKC2Zyb21faGVpZ2h0GAIgASgEEhYKCXRvX2hlaWdodBgDIAEoBEgAiAEBQgwKCl90b19oZWlnaHQiKgoQVHJhbnNhY3Rpb25DbGFpbRIWCg50cmFuc2FjdGlvbl9pZBgBIAEoDCIcCgpCbG9ja0NsYWltEg4KBmhlaWdodBgBIAEoBCJPCgpTdGF0ZUNsYWltEgwKBGtleXMYASADKAwSEwoGaGVpZ2h0GAIgASgESACIAQESEwoLcHVibGljX3BhcnQYAyABKAhCCQoHX2hlaWdodCJUCgpQYXJ0c0NsYWltEiYKBXR3aW5zGAEgAygLMhcudHdpbmxlZGdlci52MS5Ud2luUGFydBITCgZoZWlnaHQYAiABKARIAIgBAUIJCgdfaGVpZ2h0IikKCFR3aW5QYXJ0Eg8KB3R3aW5faWQYASABKAkSDAoEa2V5cxgCIAMoCSJJCgxVcGRhdGVzQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRIVCg1hZnRlcl92ZXJzaW9uGAIgASgEEhEKCXBhZ2Vfc2l6ZRgDIAEoDSI5ChZCbG9ja1RyYW5zYWN0aW9uc0NsYWltEg4KBmhlaWdodBgBIAEoBBIPCgdpbmRleGVzGAIgAygNIrABCgtTZXJpZXNDbGFpbRIPCgd0d2luX2lkGAEgASgJEg4KBnNlcmllcxgCIAEoCRIPCgdmcm9tX3VzGAMgASgDEg0KBXRvX3VzGAQgASgDEg4KBmRldGFpbBgFIAEoCRITCgZoZWlnaHQYBiABKARIAIgBARIYChB3aXRob3V0X2JpbmRpbmdzGAcgAygNEhYKDndpdGhvdXRfcHVibGljGAggASgIQgkKB19oZWlnaHQiRgoKU2VyaWVzUGFnZRISCgpmaXJzdF9maWxlGAEgASgNEhMKC29ubHlfbnVtYmVyGAIgASgIEg8KB3NldmVyYWwYAyADKAkiXgoORmFsc2VTZWFsQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRIOCgZzZXJpZXMYAiABKAkSCwoDZGF5GAMgASgNEhMKBmhlaWdodBgEIAEoBEgAiAEBQgkKB19oZWlnaHQiygYKDFByb3ZlUmVxdWVzdBIoCgRoZWFkGAEgASgLMhgudHdpbmxlZGdlci52MS5IZWFkQ2xhaW1IABIoCgR0d2luGAIgASgLMhgudHdpbmxlZGdlci52MS5Ud2luQ2xhaW1IABIwCghwcm9wZXJ0eRgDIAEoCzIcLnR3aW5sZWRnZXIudjEuUHJvcGVydHlDbGFpbUgAEiwKBmFic2VudBgEIAEoCzIaLnR3aW5sZWRnZXIudjEuQWJzZW50Q2xhaW1IABIuCgdoaXN0b3J5GAUgASgLMhsudHdpbmxlZGdlci52MS5IaXN0b3J5Q2xhaW1IABIuCgdzaWxlbmNlGAYgASgLMhsudHdpbmxlZGdlci52MS5TaWxlbmNlQ2xhaW1IABI2Cgt0cmFuc2FjdGlvbhgHIAEoCzIfLnR3aW5sZWRnZXIudjEuVHJhbnNhY3Rpb25DbGFpbUgAEioKBWJsb2NrGAkgASgLMhkudHdpbmxlZGdlci52MS5CbG9ja0NsYWltSAASKgoFc3RhdGUYCiABKAsyGS50d2lubGVkZ2VyLnYxLlN0YXRlQ2xhaW1IABIqCgVwYXJ0cxgLIAEoCzIZLnR3aW5sZWRnZXIudjEuUGFydHNDbGFpbUgAEi4KB3VwZGF0ZXMYDCABKAsyGy50d2lubGVkZ2VyLnYxLlVwZGF0ZXNDbGFpbUgAEkMKEmJsb2NrX3RyYW5zYWN0aW9ucxgNIAEoCzIlLnR3aW5sZWRnZXIudjEuQmxvY2tUcmFuc2FjdGlvbnNDbGFpbUgAEiwKBnNlcmllcxgSIAEoCzIaLnR3aW5sZWRnZXIudjEuU2VyaWVzQ2xhaW1IABIzCgpmYWxzZV9zZWFsGBQgASgLMh0udHdpbmxlZGdlci52MS5GYWxzZVNlYWxDbGFpbUgAEhQKDHRydXN0ZWRfc2l6ZRgIIAEoBBISCgp1bmRlcl9zaXplGA4gASgEEhIKCm1pbl9oZWlnaHQYDyABKAQSDwoHc2V0dGxlZBgQIAEoCBIRCgl3aXRoX2hlYWQYESABKAgSJwoEcGFnZRgeIAEoCzIZLnR3aW5sZWRnZXIudjEuU2VyaWVzUGFnZUIHCgVjbGFpbSJdCg1Qcm92ZVJlc3BvbnNlEg4KBmJ1bmRsZRgBIAEoDBINCgVjbGFpbRgCIAEoDBIaChJ1bmNlcnRpZmllZF9oZWlnaHQYAyABKAQSEQoJbmV4dF9maWxlGAQgASgNIlAKEVByb3ZlVHdpbnNSZXF1ZXN0EicKBXR3aW5zGAEgAygLMhgudHdpbmxlZGdlci52MS5Ud2luQ2xhaW0SEgoKdW5kZXJfc2l6ZRgCIAEoBCIkChJQcm92ZVR3aW5zUmVzcG9uc2USDgoGY2xhaW1zGAEgAygMKmYKB1dhaXRGb3ISGAoUV0FJVF9GT1JfVU5TUEVDSUZJRUQQABIRCg1XQUlUX0ZPUl9OT05FEAESFgoSV0FJVF9GT1JfQ09NTUlUVEVEEAISFgoSV0FJVF9GT1JfQ0VSVElGSUVEEAMqlQEKBVN0YWdlEhUKEVNUQUdFX1VOU1BFQ0lGSUVEEAASEQoNU1RBR0VfVU5LTk9XThABEhEKDVNUQUdFX1BFTkRJTkcQAhITCg9TVEFHRV9DT01NSVRURUQQAxISCg5TVEFHRV9SRUpFQ1RFRBAEEhEKDVNUQUdFX0VYUElSRUQQBRITCg9TVEFHRV9DRVJUSUZJRUQQBiqtAQoKUGF0aFN0YXR1cxIbChdQQVRIX1NUQVRVU19VTlNQRUNJRklFRBAAEhYKElBBVEhfU1RBVFVTX1BVQkxJQxABEh4KGlBBVEhfU1RBVFVTX1BSSVZBVEVfU0VSSUVTEAISHAoYUEFUSF9TVEFUVVNfUFJJVkFURV9OQU1FEAMSEwoPUEFUSF9TVEFUVVNfTkVXEAQSFwoTUEFUSF9TVEFUVVNfTk9fVFdJThAFMpQJCg1MZWRnZXJTZXJ2aWNlEkUKBlN1Ym1pdBIcLnR3aW5sZWRnZXIudjEuU3VibWl0UmVxdWVzdBodLnR3aW5sZWRnZXIudjEuU3VibWl0UmVzcG9uc2USWwoMU3VibWl0U3RyZWFtEiIudHdpbmxlZGdlci52MS5TdWJtaXRTdHJlYW1SZXF1ZXN0GiMudHdpbmxlZGdlci52MS5TdWJtaXRTdHJlYW1SZXNwb25zZSgBMAESSwoIU2ltdWxhdGUSHi50d2lubGVkZ2VyLnYxLlNpbXVsYXRlUmVxdWVzdBofLnR3aW5sZWRnZXIudjEuU2ltdWxhdGVSZXNwb25zZRJRCgpDaGVja1BhdGhzEiAudHdpbmxlZGdlci52MS5DaGVja1BhdGhzUmVxdWVzdBohLnR3aW5sZWRnZXIudjEuQ2hlY2tQYXRoc1Jlc3BvbnNlEl0KDkdldFRyYW5zYWN0aW9uEiQudHdpbmxlZGdlci52MS5HZXRUcmFuc2FjdGlvblJlcXVlc3QaJS50d2lubGVkZ2VyLnYxLkdldFRyYW5zYWN0aW9uUmVzcG9uc2USSwoIR2V0QmxvY2sSHi50d2lubGVkZ2VyLnYxLkdldEJsb2NrUmVxdWVzdBofLnR3aW5sZWRnZXIudjEuR2V0QmxvY2tSZXNwb25zZRJZCgxTdHJlYW1CbG9ja3MSIi50d2lubGVkZ2VyLnYxLlN0cmVhbUJsb2Nrc1JlcXVlc3QaIy50d2lubGVkZ2VyLnYxLlN0cmVhbUJsb2Nrc1Jlc3BvbnNlMAESSAoHR2V0SGVhZBIdLnR3aW5sZWRnZXIudjEuR2V0SGVhZFJlcXVlc3QaHi50d2lubGVkZ2VyLnYxLkdldEhlYWRSZXNwb25zZRJUCgtHZXRIZWlnaHRBdBIhLnR3aW5sZWRnZXIudjEuR2V0SGVpZ2h0QXRSZXF1ZXN0GiIudHdpbmxlZGdlci52MS5HZXRIZWlnaHRBdFJlc3BvbnNlElcKDExpc3RFdmlkZW5jZRIiLnR3aW5sZWRnZXIudjEuTGlzdEV2aWRlbmNlUmVxdWVzdBojLnR3aW5sZWRnZXIudjEuTGlzdEV2aWRlbmNlUmVzcG9uc2USQgoFUHJvdmUSGy50d2lubGVkZ2VyLnYxLlByb3ZlUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuUHJvdmVSZXNwb25zZRJMCgtQcm92ZVN0cmVhbRIbLnR3aW5sZWRnZXIudjEuUHJvdmVSZXF1ZXN0GhwudHdpbmxlZGdlci52MS5Qcm92ZVJlc3BvbnNlKAEwARJRCgpQcm92ZVR3aW5zEiAudHdpbmxlZGdlci52MS5Qcm92ZVR3aW5zUmVxdWVzdBohLnR3aW5sZWRnZXIudjEuUHJvdmVUd2luc1Jlc3BvbnNlEloKDUdldFJlYWRIZWlnaHQSIy50d2lubGVkZ2VyLnYxLkdldFJlYWRIZWlnaHRSZXF1ZXN0GiQudHdpbmxlZGdlci52MS5HZXRSZWFkSGVpZ2h0UmVzcG9uc2VCQkISTGVkZ2VyU2VydmljZVByb3RvUAFaKnR3aW5sZWRnZXIuZXhhbXBsZS90d2lubGVkZ2VyL3R3aW5sZWRnZXJ2MWIGcHJvdG8z", [file_twinledger_v1_block, file_twinledger_v1_twin_service]);
 
 /**
  * The status of a transaction.
@@ -649,6 +649,83 @@ export const GetHeightAtResponseSchema: GenMessage<GetHeightAtResponse> = /*@__P
   messageDesc(file_twinledger_v1_ledger_service, 21);
 
 /**
+ * Some paths of one twin.
+ *
+ * @generated from message twinledger.v1.TwinPaths
+ */
+export type TwinPaths = Message<"twinledger.v1.TwinPaths"> & {
+  /**
+   * The twin.
+   *
+   * @generated from field: string twin_id = 1;
+   */
+  twinId: string;
+
+  /**
+   * Each begins with reported/, desired/ or telemetry/.
+   *
+   * @generated from field: repeated string paths = 2;
+   */
+  paths: string[];
+
+  /**
+   * Present if the caller's member is creating the twin: its model or label, or empty.
+   *
+   * @generated from field: optional string new_model = 3;
+   */
+  newModel?: string | undefined;
+};
+
+/**
+ * Describes the message twinledger.v1.TwinPaths.
+ * Use `create(TwinPathsSchema)` to create a new message.
+ */
+export const TwinPathsSchema: GenMessage<TwinPaths> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 22);
+
+/**
+ * Asks what a node would do with plain values. It holds none of them.
+ *
+ * @generated from message twinledger.v1.CheckPathsRequest
+ */
+export type CheckPathsRequest = Message<"twinledger.v1.CheckPathsRequest"> & {
+  /**
+   * At most 2,000 paths in all.
+   *
+   * @generated from field: repeated twinledger.v1.TwinPaths twins = 1;
+   */
+  twins: TwinPaths[];
+};
+
+/**
+ * Describes the message twinledger.v1.CheckPathsRequest.
+ * Use `create(CheckPathsRequestSchema)` to create a new message.
+ */
+export const CheckPathsRequestSchema: GenMessage<CheckPathsRequest> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 23);
+
+/**
+ * The answer for each path.
+ *
+ * @generated from message twinledger.v1.CheckPathsResponse
+ */
+export type CheckPathsResponse = Message<"twinledger.v1.CheckPathsResponse"> & {
+  /**
+   * In the order of the request.
+   *
+   * @generated from field: repeated twinledger.v1.PathStatus statuses = 1;
+   */
+  statuses: PathStatus[];
+};
+
+/**
+ * Describes the message twinledger.v1.CheckPathsResponse.
+ * Use `create(CheckPathsResponseSchema)` to create a new message.
+ */
+export const CheckPathsResponseSchema: GenMessage<CheckPathsResponse> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 24);
+
+/**
  * Asks from which height a read is linearizable.
  *
  * @generated from message twinledger.v1.GetReadHeightRequest
@@ -661,7 +738,7 @@ export type GetReadHeightRequest = Message<"twinledger.v1.GetReadHeightRequest">
  * Use `create(GetReadHeightRequestSchema)` to create a new message.
  */
 export const GetReadHeightRequestSchema: GenMessage<GetReadHeightRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 22);
+  messageDesc(file_twinledger_v1_ledger_service, 25);
 
 /**
  * A height that a majority of the nodes confirmed.
@@ -682,7 +759,7 @@ export type GetReadHeightResponse = Message<"twinledger.v1.GetReadHeightResponse
  * Use `create(GetReadHeightResponseSchema)` to create a new message.
  */
 export const GetReadHeightResponseSchema: GenMessage<GetReadHeightResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 23);
+  messageDesc(file_twinledger_v1_ledger_service, 26);
 
 /**
  * The newest certified head.
@@ -697,7 +774,7 @@ export type HeadClaim = Message<"twinledger.v1.HeadClaim"> & {
  * Use `create(HeadClaimSchema)` to create a new message.
  */
 export const HeadClaimSchema: GenMessage<HeadClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 24);
+  messageDesc(file_twinledger_v1_ledger_service, 27);
 
 /**
  * A whole twin.
@@ -732,7 +809,7 @@ export type TwinClaim = Message<"twinledger.v1.TwinClaim"> & {
  * Use `create(TwinClaimSchema)` to create a new message.
  */
 export const TwinClaimSchema: GenMessage<TwinClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 25);
+  messageDesc(file_twinledger_v1_ledger_service, 28);
 
 /**
  * One property or relationship of a twin, or that there is none.
@@ -767,7 +844,7 @@ export type PropertyClaim = Message<"twinledger.v1.PropertyClaim"> & {
  * Use `create(PropertyClaimSchema)` to create a new message.
  */
 export const PropertyClaimSchema: GenMessage<PropertyClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 26);
+  messageDesc(file_twinledger_v1_ledger_service, 29);
 
 /**
  * That there is no such twin.
@@ -795,7 +872,7 @@ export type AbsentClaim = Message<"twinledger.v1.AbsentClaim"> & {
  * Use `create(AbsentClaimSchema)` to create a new message.
  */
 export const AbsentClaimSchema: GenMessage<AbsentClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 27);
+  messageDesc(file_twinledger_v1_ledger_service, 30);
 
 /**
  * A whole twin with every update that it ever had.
@@ -823,7 +900,7 @@ export type HistoryClaim = Message<"twinledger.v1.HistoryClaim"> & {
  * Use `create(HistoryClaimSchema)` to create a new message.
  */
 export const HistoryClaimSchema: GenMessage<HistoryClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 28);
+  messageDesc(file_twinledger_v1_ledger_service, 31);
 
 /**
  * That a twin had no update after one block until another.
@@ -858,7 +935,7 @@ export type SilenceClaim = Message<"twinledger.v1.SilenceClaim"> & {
  * Use `create(SilenceClaimSchema)` to create a new message.
  */
 export const SilenceClaimSchema: GenMessage<SilenceClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 29);
+  messageDesc(file_twinledger_v1_ledger_service, 32);
 
 /**
  * The outcome of a transaction.
@@ -879,7 +956,7 @@ export type TransactionClaim = Message<"twinledger.v1.TransactionClaim"> & {
  * Use `create(TransactionClaimSchema)` to create a new message.
  */
 export const TransactionClaimSchema: GenMessage<TransactionClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 30);
+  messageDesc(file_twinledger_v1_ledger_service, 33);
 
 /**
  * A whole block.
@@ -900,7 +977,7 @@ export type BlockClaim = Message<"twinledger.v1.BlockClaim"> & {
  * Use `create(BlockClaimSchema)` to create a new message.
  */
 export const BlockClaimSchema: GenMessage<BlockClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 31);
+  messageDesc(file_twinledger_v1_ledger_service, 34);
 
 /**
  * The values of state keys, or their absence.
@@ -935,7 +1012,7 @@ export type StateClaim = Message<"twinledger.v1.StateClaim"> & {
  * Use `create(StateClaimSchema)` to create a new message.
  */
 export const StateClaimSchema: GenMessage<StateClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 32);
+  messageDesc(file_twinledger_v1_ledger_service, 35);
 
 /**
  * Records of twins, and some of their properties and relationships.
@@ -963,7 +1040,7 @@ export type PartsClaim = Message<"twinledger.v1.PartsClaim"> & {
  * Use `create(PartsClaimSchema)` to create a new message.
  */
 export const PartsClaimSchema: GenMessage<PartsClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 33);
+  messageDesc(file_twinledger_v1_ledger_service, 36);
 
 /**
  * A part of a twin.
@@ -991,7 +1068,7 @@ export type TwinPart = Message<"twinledger.v1.TwinPart"> & {
  * Use `create(TwinPartSchema)` to create a new message.
  */
 export const TwinPartSchema: GenMessage<TwinPart> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 34);
+  messageDesc(file_twinledger_v1_ledger_service, 37);
 
 /**
  * The transactions of a twin's updates, versions ascending without a gap, as many as fit.
@@ -1026,7 +1103,7 @@ export type UpdatesClaim = Message<"twinledger.v1.UpdatesClaim"> & {
  * Use `create(UpdatesClaimSchema)` to create a new message.
  */
 export const UpdatesClaimSchema: GenMessage<UpdatesClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 35);
+  messageDesc(file_twinledger_v1_ledger_service, 38);
 
 /**
  * Some transactions of one block; without any, the block's header alone.
@@ -1054,7 +1131,7 @@ export type BlockTransactionsClaim = Message<"twinledger.v1.BlockTransactionsCla
  * Use `create(BlockTransactionsClaimSchema)` to create a new message.
  */
 export const BlockTransactionsClaimSchema: GenMessage<BlockTransactionsClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 36);
+  messageDesc(file_twinledger_v1_ledger_service, 39);
 
 /**
  * The samples or totals of a private series over whole hours. Ask the node of a reader's member.
@@ -1124,7 +1201,7 @@ export type SeriesClaim = Message<"twinledger.v1.SeriesClaim"> & {
  * Use `create(SeriesClaimSchema)` to create a new message.
  */
 export const SeriesClaimSchema: GenMessage<SeriesClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 37);
+  messageDesc(file_twinledger_v1_ledger_service, 40);
 
 /**
  * Asks for as much of a private series' period as a node reads in about a second. The answer is a
@@ -1162,7 +1239,7 @@ export type SeriesPage = Message<"twinledger.v1.SeriesPage"> & {
  * Use `create(SeriesPageSchema)` to create a new message.
  */
 export const SeriesPageSchema: GenMessage<SeriesPage> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 38);
+  messageDesc(file_twinledger_v1_ledger_service, 41);
 
 /**
  * That a seal of a day is false in one private series. Ask the node of a member that disputes it.
@@ -1204,7 +1281,7 @@ export type FalseSealClaim = Message<"twinledger.v1.FalseSealClaim"> & {
  * Use `create(FalseSealClaimSchema)` to create a new message.
  */
 export const FalseSealClaimSchema: GenMessage<FalseSealClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 39);
+  messageDesc(file_twinledger_v1_ledger_service, 42);
 
 /**
  * Asks for a proof.
@@ -1381,7 +1458,7 @@ export type ProveRequest = Message<"twinledger.v1.ProveRequest"> & {
  * Use `create(ProveRequestSchema)` to create a new message.
  */
 export const ProveRequestSchema: GenMessage<ProveRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 40);
+  messageDesc(file_twinledger_v1_ledger_service, 43);
 
 /**
  * A proof.
@@ -1425,7 +1502,7 @@ export type ProveResponse = Message<"twinledger.v1.ProveResponse"> & {
  * Use `create(ProveResponseSchema)` to create a new message.
  */
 export const ProveResponseSchema: GenMessage<ProveResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 41);
+  messageDesc(file_twinledger_v1_ledger_service, 44);
 
 /**
  * Asks for the claims of several twins.
@@ -1453,7 +1530,7 @@ export type ProveTwinsRequest = Message<"twinledger.v1.ProveTwinsRequest"> & {
  * Use `create(ProveTwinsRequestSchema)` to create a new message.
  */
 export const ProveTwinsRequestSchema: GenMessage<ProveTwinsRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 42);
+  messageDesc(file_twinledger_v1_ledger_service, 45);
 
 /**
  * The claims of several twins.
@@ -1474,7 +1551,7 @@ export type ProveTwinsResponse = Message<"twinledger.v1.ProveTwinsResponse"> & {
  * Use `create(ProveTwinsResponseSchema)` to create a new message.
  */
 export const ProveTwinsResponseSchema: GenMessage<ProveTwinsResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 43);
+  messageDesc(file_twinledger_v1_ledger_service, 46);
 
 /**
  * How long a submission waits.
@@ -1581,6 +1658,61 @@ export const StageSchema: GenEnum<Stage> = /*@__PURE__*/
   enumDesc(file_twinledger_v1_ledger_service, 1);
 
 /**
+ * Whether a path takes a plain value that is not declared public.
+ *
+ * @generated from enum twinledger.v1.PathStatus
+ */
+export enum PathStatus {
+  /**
+   * Never sent. Treat an unknown status as a refusal.
+   *
+   * @generated from enum value: PATH_STATUS_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * It does: the path is public, or its twin never had private data.
+   *
+   * @generated from enum value: PATH_STATUS_PUBLIC = 1;
+   */
+  PUBLIC = 1,
+
+  /**
+   * The series is private, or its twin's model is.
+   *
+   * @generated from enum value: PATH_STATUS_PRIVATE_SERIES = 2;
+   */
+  PRIVATE_SERIES = 2,
+
+  /**
+   * The name is or was that of a private property or series, or lies above or below one.
+   *
+   * @generated from enum value: PATH_STATUS_PRIVATE_NAME = 3;
+   */
+  PRIVATE_NAME = 3,
+
+  /**
+   * The path is new, and its twin has or had private data.
+   *
+   * @generated from enum value: PATH_STATUS_NEW = 4;
+   */
+  NEW = 4,
+
+  /**
+   * There is no such twin.
+   *
+   * @generated from enum value: PATH_STATUS_NO_TWIN = 5;
+   */
+  NO_TWIN = 5,
+}
+
+/**
+ * Describes the enum twinledger.v1.PathStatus.
+ */
+export const PathStatusSchema: GenEnum<PathStatus> = /*@__PURE__*/
+  enumDesc(file_twinledger_v1_ledger_service, 2);
+
+/**
  * Submits transactions and reads blocks. Every call may be made to any node.
  *
  * @generated from service twinledger.v1.LedgerService
@@ -1618,6 +1750,17 @@ export const LedgerService: GenService<{
     methodKind: "unary";
     input: typeof SimulateRequestSchema;
     output: typeof SimulateResponseSchema;
+  },
+  /**
+   * Says which paths take a value that is not declared public, after all acknowledged writes. A client
+   * asks enough members before it hands such a value to another member's node.
+   *
+   * @generated from rpc twinledger.v1.LedgerService.CheckPaths
+   */
+  checkPaths: {
+    methodKind: "unary";
+    input: typeof CheckPathsRequestSchema;
+    output: typeof CheckPathsResponseSchema;
   },
   /**
    * Returns the status of a transaction.

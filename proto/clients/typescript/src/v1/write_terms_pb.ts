@@ -247,7 +247,7 @@ export type SeriesWriteTerms = Message<"twinledger.v1.SeriesWriteTerms"> & {
   hasPublic: boolean;
 
   /**
-   * With `next`: a private series of the twin whose name differs only in case or separators.
+   * Always empty.
    *
    * @generated from field: string resembles = 8;
    */
