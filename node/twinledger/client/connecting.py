@@ -4,6 +4,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
+from dataclasses import replace
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -75,7 +76,8 @@ def connect(
             nearest node that answers.
         profile: The chain and the trusted nodes with their certificates, or the path of a profile
             file. A file is rewritten when a certified head commits to other nodes, and the newest
-            verified head is saved beside it, with `.head` appended to the name.
+            verified head is saved beside it, with `.head` appended to the name. An address that
+            was not the ledger's, such as a tunnel's, is kept.
         identity: The identity that calls and signs. Without one, nodes answer no call.
         chain_id: The expected chain, 32 bytes or 64 hex digits. Default: the profile's.
         timeout_seconds: The default timeout of each call.
@@ -193,8 +195,7 @@ class _Connector:
             response = await self._check_chain(deadline)
             self._begin(response.chain_id)
             if self._discover:
-                nodes = Consortium.decode(response.record).nodes
-                session.nodes.learn(Endpoint(node.client_address) for _, node in nodes)
+                session.nodes.learn(_other_endpoints(session.profile, response))
         else:
             self._begin(session.chain_id)
             # Run both concurrently, as each costs a round trip.
@@ -305,7 +306,7 @@ class _Connector:
             return
         nodes = trust.consortium.nodes
         self._session.nodes.learn_members({node.client_address: member for member, node in nodes})
-        updated = profile.with_nodes((TrustedNode.of(node) for _, node in nodes), trust.size - 1)
+        updated = profile.with_nodes(_nodes_for(profile, self._light.trust, trust), trust.size - 1)
         if updated.nodes == profile.nodes:
             return
         self._session.profile = updated
@@ -320,6 +321,33 @@ class _Connector:
         self._session.nodes.follow(endpoints)
         if self._file is not None:
             await asyncio.to_thread(updated.save, self._file)
+
+
+def _nodes_for(profile: Profile, before: TrustState | None, now: TrustState) -> list[TrustedNode]:
+    """Returns the ledger's nodes, but with the addresses that the user has put into a profile.
+
+    An address follows the ledger only if it was the ledger's `before`. Any other may be a tunnel's.
+    """
+    own = {node.node_id: node for node in profile.nodes}
+    former = {node.node_id: node for _, node in before.consortium.nodes} if before else {}
+    nodes = []
+    for _, record in now.consortium.nodes:
+        node = TrustedNode.of(record)
+        if known := own.get(record.node_id):
+            was = former.get(record.node_id)
+            if was is None or known.client_address != was.client_address:
+                node = replace(node, client_address=known.client_address)
+            if was is None or known.peer_address != was.peer_address:
+                node = replace(node, peer_address=known.peer_address)
+        nodes.append(node)
+    return nodes
+
+
+def _other_endpoints(profile: Profile | None, response: GetConsortiumResponse) -> list[Endpoint]:
+    """Returns the plaintext endpoints of the reported nodes for which a profile has no address."""
+    known = {node.node_id for node in profile.nodes} if profile else set()
+    nodes = Consortium.decode(response.record).nodes
+    return [Endpoint(node.client_address) for _, node in nodes if node.node_id not in known]
 
 
 def _time_of(response: GetConsortiumResponse) -> tuple[int, int]:

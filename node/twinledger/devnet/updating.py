@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from twinledger.client import ConsortiumState, connect
+from twinledger.client import ConsortiumState, TrustedNode, connect
 from twinledger.devnet.following import as_on_ledger, newest_state, with_running_nodes
 from twinledger.devnet.layout import Layout, profile_path
 from twinledger.devnet.status import NodeView
@@ -51,7 +51,7 @@ def _avoid_former_nodes(layout: Layout, state: ConsortiumState) -> None:
 async def refresh_profile(layout: Layout) -> bool:
     """Rewrites profile.toml if a certified head names other nodes; returns whether it did.
 
-    Every client of a devnet follows such changes in memory; this saves them. The file does not
+    Every client of a devnet follows new certificates in memory; this saves them. The file does not
     change while no quorum of the members signs, nor on a devnet without encryption,
     whose profile `update_folder` writes.
 
@@ -63,9 +63,21 @@ async def refresh_profile(layout: Layout) -> bool:
         profile=previous, identity=layout.identity(), timeout_seconds=_REFRESH_SECONDS
     ) as ledger:
         current = ledger.profile
-    if current is None or current.nodes == previous.nodes:
+    if current is None:
+        return False
+    current = replace(current, nodes=tuple(_at_its_address(layout, it) for it in current.nodes))
+    if current.nodes == previous.nodes:
         return False
     if previous.first_node and not current.first_node:  # it has left; all still start at one node
         current = replace(current, first_node=current.nodes[0].node_id)
     current.save(profile_path(layout.path))
     return True
+
+
+def _at_its_address(layout: Layout, node: TrustedNode) -> TrustedNode:
+    """Returns a node at the ledger's addresses. A client that missed its move keeps the old."""
+    for entry in layout.nodes:
+        if entry.name == node.node_id:
+            client, peer = entry.client_address, entry.peer_address
+            return replace(node, client_address=client, peer_address=peer)
+    return node

@@ -152,7 +152,8 @@ def profile(out: Path, key: Path | None, connection: Connection) -> None:
     Without --key it names no key and can be handed over: to a newcomer, to a client whose profile
     is outdated, or to a node that was down while others changed their certificates (`node run
     --peers`). Whoever receives it makes a profile of their own from it, with --key. A profile that
-    is written over itself keeps its key.
+    is written over itself keeps its key. It gets the ledger's addresses, also in place of a
+    tunnel's.
     """
     if (start := start_of(out)).strip() and not _PROFILE_LINE.search(start):
         raise LedgerError(
@@ -178,6 +179,10 @@ def profile(out: Path, key: Path | None, connection: Connection) -> None:
         print_json({"profile": out, "height": fresh.height, "key": fresh.key})
         return
     click.echo(f"Wrote {out}: {len(fresh.nodes)} nodes as of height {fresh.height}.")
+    used = {node.node_id: node.client_address for node in target.trusted.nodes}
+    for node in fresh.nodes:
+        if (address := used.get(node.node_id)) not in (None, node.client_address):
+            click.echo(f"It has {node.node_id} at {node.client_address}, instead of {address}.")
     if fresh.key is None:
         click.echo("It names no key. Whoever receives it adds their own with --key; see --help.")
 

@@ -318,6 +318,8 @@ export class Nodes {
   #memberCount = 0;
   /** How many members have a node. Only a certified head can show that it is just one. */
   #membersWithNodes: number;
+  /** Each node's address at the last certified head, by id. */
+  #recordedAddresses = new Map<string, string>();
   /** The only nodes that may be asked, if any. They keep their addresses, which may be tunnels. */
   readonly #only: readonly TrustedNode[] | undefined;
   /** Aborts, with BAD_REQUEST as its reason, when the client is closed. */
@@ -386,12 +388,19 @@ export class Nodes {
     const ids = [...nodes, ...this.profile.nodes].map((node) => node.id);
     this.#membersWithNodes = new Set(ids.map(memberOf)).size;
     this.#follow(
-      nodes.map(({ id, clientAddress: address, certificates }) => ({
+      nodes.map(({ id, clientAddress, certificates }) => ({
         id,
-        address,
+        address: this.#chosenAddress(id) ?? clientAddress,
         certificates: certificates.map((each) => each.der),
       })),
     );
+    this.#recordedAddresses = new Map(nodes.map((node) => [node.id, node.clientAddress]));
+  }
+
+  /** Returns a known node's address, unless that was the ledger's. It may be a tunnel's. */
+  #chosenAddress(id: string): string | undefined {
+    const address = this.#order.find((node) => node.id === id)?.address;
+    return address === this.#recordedAddresses.get(id) ? undefined : address;
   }
 
   /** Replaces the nodes. One with a new certificate or address keeps its position. */
