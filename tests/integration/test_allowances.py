@@ -37,7 +37,7 @@ def net(limited: TestLedger) -> TestLedger:
     """A new day, on which utility has used its allowance."""
     limited.advance(timedelta(hours=49 - limited.now.hour))
     with pytest.raises(Rejected):
-        limited.client().submit(op.update_twin("absent", set={"a": "x" * 66_000}))
+        limited.client().submit(op.create_twin("pump", set={"a": "x" * 66_000}))
     return limited
 
 

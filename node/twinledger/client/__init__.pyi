@@ -56,6 +56,7 @@ from twinledger.client.records.approvals import ApprovalPreview as ApprovalPrevi
 from twinledger.client.records.approvals import AskedApproval as AskedApproval
 from twinledger.client.records.approvals import BindingChange as BindingChange
 from twinledger.client.records.chain import Block as Block
+from twinledger.client.records.chain import DefaultAllowance as DefaultAllowance
 from twinledger.client.records.chain import Growth as Growth
 from twinledger.client.records.chain import Head as Head
 from twinledger.client.records.chain import HeldSeries as HeldSeries

@@ -34,6 +34,7 @@ from twinledger.ledger.names import IdentityName, is_name
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.untrusted import excerpt
 from twinledger.maintenance.joining import NewMember, create_member
+from twinledger.node.ordering.default_allowance import MIB_OF_A_NEW_NODE
 from twinledger.storage.folder.data_folder import DataFolder
 
 HOST: Final = "127.0.0.1"
@@ -177,6 +178,7 @@ def _make_node(path: Path, node: NodeEntry, raw: bytes, settings: Settings) -> N
     sections: Settings = {
         "node": {"id": node.name, "data_dir": "data", "genesis": "../../genesis.json"},
         "listen": {"client": node.client_address, "peer": node.peer_address},
+        "allowance": {"default_mib": MIB_OF_A_NEW_NODE},
         **settings,
     }
     write_new_file(folder / "node.toml", toml_of(sections).encode())

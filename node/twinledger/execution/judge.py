@@ -12,7 +12,7 @@ from twinledger.consortium.operations.context import Context
 from twinledger.execution.approvals import ApprovalPass
 from twinledger.execution.checks import check_chain, check_protocol, check_signers, check_time
 from twinledger.execution.faults import OwnState
-from twinledger.execution.metering import Meter
+from twinledger.execution.metering import INDEX_BYTES, Meter
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import AuthorWork, Consumed, Fault, Update
 from twinledger.execution.rules.book import RuleBook, changed_twins, changes_rules, touched_twins
@@ -143,7 +143,7 @@ class BlockJudge:
         error = self._state.attempt(self._apply, draft, index, transaction, authors, events, budget)
         approvals, self._approval_pass = self._approval_pass, None
         rules, self._rule_pass = self._rule_pass, None
-        self._count_work(transaction, authors[0], budget)
+        work = self._count_work(transaction, authors[0], budget)
         if error is not None:
             if rules is None and error.code is Code.RULE_TOO_COSTLY:  # before any rule ran
                 error = LedgerError(Code.TOO_MUCH_REPLACED, f"that is work beyond {budget.limit:,}")
@@ -154,6 +154,7 @@ class BlockJudge:
             author, detail = authors[0].identity, stored_detail(error.detail)
             self.refusals.append(Refusal(index, error.code.value, failed, author, detail))
             receipt = encode_receipt(transaction.id, Outcome.REJECTED, [])
+            work.size += INDEX_BYTES + len(transaction.raw) + len(receipt)
             if self._meter is not None:
                 self._meter.count(self.draft, transaction, authors[0], receipt, None)
             return receipt
@@ -169,19 +170,24 @@ class BlockJudge:
             self.refusals.extend(rules.done.refusals)
             effects += rules.done.effects
         receipt = encode_receipt(transaction.id, Outcome.COMMITTED, events, effects)
+        work.size += INDEX_BYTES + len(transaction.raw) + len(receipt)
+        work.keys.update(draft.entries)
         if self._meter is not None:
             self._meter.count(self.draft, transaction, authors[0], receipt, draft)
         self.draft.merge(draft)
         return receipt
 
-    def _count_work(self, transaction: Transaction, author: IdentityRecord, budget: Budget) -> None:
-        """Counts an executed transaction's work, also if it was rejected."""
+    def _count_work(
+        self, transaction: Transaction, author: IdentityRecord, budget: Budget
+    ) -> AuthorWork:
+        """Counts a transaction's work, also if it was rejected, and returns its author's sums."""
         work = self.work.get(author.identity)
         if work is None:
             work = self.work[author.identity] = AuthorWork(author)
         work.own += transaction.work
         work.rules += budget.used
         self._work += budget.used
+        return work
 
     def _apply(
         self,

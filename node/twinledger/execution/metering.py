@@ -22,6 +22,8 @@ from twinledger.consortium.governance.allowances import (
     ALLOWANCES_KEY,
     PROTOCOL,
     TOTAL,
+    Use,
+    allowance_of,
     read_numbers,
     use_of,
     used_key,
@@ -34,7 +36,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.state import Overlay, StateView
 from twinledger.twins.operations.parsed import ParsedOperation
 
-_INDEX_BYTES: Final = 200
+INDEX_BYTES: Final = 200
 """Stands for a transaction's entries in indexes, and its share of a block."""
 _ESSENTIAL: Final = "essential"
 _UPKEEP: Final = "upkeep"
@@ -66,18 +68,15 @@ class Meter:
         allowances = read_numbers(state.get(ALLOWANCES_KEY))
         return cls(allowances, time_us) if allowances else None
 
+    def covers(self, member: str) -> bool:
+        """Returns whether the members have voted for an allowance that applies to a member."""
+        return allowance_of(self._allowances, member) > 0
+
     def check(self, state: StateView, transaction: Transaction, author: IdentityRecord) -> None:
         """Raises ALLOWANCE_USED if a transaction with this first author must stay out of blocks."""
         use = use_of(state, self._allowances, author.member, self._time_us)
-        if use is None or not (until_us := use.spent_until_us()):
-            return
-        detail = f"{author.member} has written {use.counters[TOTAL]:,} of {use.daily_bytes:,} bytes"
-        if sort := _sort_of_all(transaction.operations):
-            until_us = min(until_us, use.spent_until_us(_reserve(sort, author)))
-            detail += f", has also used the reserve of its {author.role.name.lower()}s"
-        if until_us:
-            detail += f", and can write again at {Timestamp(until_us).isoformat()}"
-            raise LedgerError(Code.ALLOWANCE_USED, detail, until_us - self._time_us)
+        if use is not None:
+            require_room(use, transaction, author, self._time_us)
 
     def count(
         self,
@@ -91,7 +90,7 @@ class Meter:
         use = use_of(block, self._allowances, author.member, self._time_us)
         if use is None:
             return
-        size = _INDEX_BYTES + len(transaction.raw) + len(receipt)
+        size = INDEX_BYTES + len(transaction.raw) + len(receipt)
         if changes is not None:
             size += max(0, sum(_size(changes, key) - _size(block, key) for key in changes.entries))
         sort = _sort_of_all(transaction.operations) if use.spent_until_us() else ""
@@ -99,6 +98,26 @@ class Meter:
         counter = _reserve(sort, author) if is_reserve else TOTAL
         use.counters[counter] = use.counters.get(counter, 0) + size
         block.put(used_key(author.member), use.encode())
+
+
+def require_room(use: Use, transaction: Transaction, author: IdentityRecord, time_us: int) -> None:
+    """Raises ALLOWANCE_USED unless the allowance, or the transaction's reserve, has room."""
+    until_us = use.spent_until_us()
+    if not until_us:
+        return
+    detail = f"{author.member} has written {use.counters[TOTAL]:,} of {use.daily_bytes:,} bytes"
+    if reserve := reserve_for(transaction, author):
+        until_us = min(until_us, use.spent_until_us(reserve))
+        detail += f", has also used the reserve of its {author.role.name.lower()}s"
+    if until_us:
+        detail += f", and can write again at {Timestamp(until_us).isoformat()}"
+        raise LedgerError(Code.ALLOWANCE_USED, detail, until_us - time_us)
+
+
+def reserve_for(transaction: Transaction, author: IdentityRecord) -> str:
+    """Returns the counter of the reserve that a transaction may use; empty if it may use none."""
+    sort = _sort_of_all(transaction.operations)
+    return _reserve(sort, author) if sort else ""
 
 
 def _size(state: StateView, key: bytes) -> int:

@@ -15,7 +15,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Refusal
-from twinledger.ledger.state import PagedState
+from twinledger.ledger.state import PagedState, StateView
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate
 
@@ -93,16 +93,37 @@ class AuthorWork:
     """The work of the transactions that one first author has in a block, and of their rules.
 
     The work of replacing large records counts with the rules: it too is known only afterwards.
+
+    Attributes:
+        author: The first author.
+        own: The work of the transactions.
+        rules: The work of their rules.
+        size: The lasting bytes of the transactions and their receipts.
+        keys: The keys of the state that they changed.
     """
 
     author: IdentityRecord
     own: int
     rules: int
+    size: int
+    keys: set[bytes]
 
     def __init__(self, author: IdentityRecord, own: int = 0, rules: int = 0) -> None:
         self.author = author
         self.own = own
         self.rules = rules
+        self.size = 0
+        self.keys = set()
+
+    def growth(self, writes: Mapping[bytes, bytes | None], before: StateView) -> int:
+        """Returns by how much a block's `writes` lengthen the records of `keys`."""
+        growth, stored = 0, before.get
+        for key in self.keys:
+            if (new := writes[key]) is not None:
+                growth += len(key) + len(new)
+            if (old := stored(key)) is not None:
+                growth -= len(key) + len(old)
+        return growth
 
 
 class Fault(NamedTuple):

@@ -17,6 +17,7 @@ from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.configuration import load
+from twinledger.node.ordering.default_allowance import MIB_OF_A_NEW_NODE
 from twinledger.storage.folder.data_folder import DataFolder
 
 Nodes: TypeAlias = Sequence[tuple[MemberName, Node]]
@@ -32,7 +33,10 @@ id = {id}
 [listen]
 client = {client}
 peer = {peer}
-{http}{content}"""
+{http}
+[allowance]
+default_mib = {allowance}  # for each member and day, unless the members vote for another size
+{content}"""
 
 
 def make_node_folder(
@@ -116,6 +120,7 @@ def config_text(
         data=_recorded("node", "data_dir", "data"),
         more=line + _recorded("node", "state_dir"),
         keys=_recorded("keys", "folder", "keys"),
+        allowance=MIB_OF_A_NEW_NODE,
         content=content and f"\n[content]\n{content}",
     )
 

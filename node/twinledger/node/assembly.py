@@ -41,6 +41,7 @@ from twinledger.node.monitoring.readiness import Readiness
 from twinledger.node.monitoring.shutting_out import ShuttingOut
 from twinledger.node.ordering.applier import Applier
 from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.default_allowance import DefaultAllowance
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.proposer import Proposer
@@ -125,6 +126,7 @@ class Components:
         self.preparation = Preparation(threads.checks, resources.limits, folder.chain_id)
         self.screening = self._build_screening()
         self.proposer = self._build_proposer()
+        self.allowance = DefaultAllowance(resources.configuration.allowance.default_mib << 20)
         self.submission = self._build_submission(parent)
         self.applier = self._build_applier(parent, protocol_versions)
 
@@ -311,6 +313,7 @@ class Components:
             limits=self._resources.limits,
             block_time_us=parent.time_us,
             refusing=self._refusal,
+            allowance=self.allowance,
         )
 
     def _build_applier(self, parent: Parent, protocol_versions: Collection[int]) -> Applier:
@@ -320,6 +323,7 @@ class Components:
         def before_store(execution: Execution) -> None:
             self._resources.folder.note_protocol(execution.writes.get(PROTOCOL_KEY))
             note_witnesses(execution)
+            self.allowance.count(execution, stores.chain.parent_state)
 
         return Applier(
             chain=stores.chain,

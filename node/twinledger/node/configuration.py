@@ -96,6 +96,13 @@ class PoolSection(Section):
     max_bytes: int = Field(default=64 << 20, ge=1 << 20)
 
 
+class AllowanceSection(Section):
+    """The daily allowance of a member for which the members have voted none."""
+
+    default_mib: int = Field(default=0, ge=0, le=1 << 40)
+    """0 for no limit. The file of a new node names a size."""
+
+
 class StorageSection(Section):
     """When the disk counts as nearly full, and how much of the past is kept."""
 
@@ -173,6 +180,7 @@ class Configuration(Section):
     connections: ConnectionsSection = ConnectionsSection()
     transport: TransportSection = TransportSection()
     pool: PoolSection = PoolSection()
+    allowance: AllowanceSection = AllowanceSection()
     storage: StorageSection = StorageSection()
     content: ContentSection = ContentSection()
     consensus: ConsensusSection = ConsensusSection()

@@ -311,6 +311,7 @@ def _operator_service(
         content=components.holdings.alarms,
         segments=components.segments,
         growth=components.growth,
+        default_allowance=components.allowance,
         backups=BackupSender(
             resources.stores,
             folder.snapshots,

@@ -282,6 +282,7 @@ class GetStatusResponse(_message.Message):
     PENDING_PROTOCOL_HEIGHT_FIELD_NUMBER: _builtins.int
     GROWTH_FIELD_NUMBER: _builtins.int
     PRIVATE_SERIES_FIELD_NUMBER: _builtins.int
+    DEFAULT_ALLOWANCE_FIELD_NUMBER: _builtins.int
     node_id: _builtins.str
     """The node's id."""
     member: _builtins.str
@@ -370,6 +371,10 @@ class GetStatusResponse(_message.Message):
     def private_series(self) -> Global___HeldSeries:
         """The private series that it holds; absent if there are none."""
 
+    @_builtins.property
+    def default_allowance(self) -> Global___DefaultAllowance:
+        """The allowance that it applies where the members have voted for none; absent if it has none."""
+
     def __init__(
         self,
         *,
@@ -408,10 +413,11 @@ class GetStatusResponse(_message.Message):
         pending_protocol_height: _builtins.int | None = ...,
         growth: Global___Growth | None = ...,
         private_series: Global___HeldSeries | None = ...,
+        default_allowance: Global___DefaultAllowance | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "growth", b"growth", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "default_allowance", b"default_allowance", "growth", b"growth", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "default_allowance", b"default_allowance", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__backed_up_at_us: _TypeAlias = _typing.Literal["backed_up_at_us"]  # noqa: Y015
     _WhichOneofArgType__backed_up_at_us: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us"]  # noqa: Y015
@@ -447,6 +453,60 @@ class GetStatusResponse(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__signed_height) -> _WhichOneofReturnType__signed_height | None: ...
 
 Global___GetStatusResponse: _TypeAlias = GetStatusResponse  # noqa: Y015
+
+@_typing.final
+class DefaultAllowance(_message.Message):
+    """A node's own daily allowance for each member, and its counts since it started."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DAILY_BYTES_FIELD_NUMBER: _builtins.int
+    USES_FIELD_NUMBER: _builtins.int
+    daily_bytes: _builtins.int
+    """The bytes that a member may add in a day of UTC."""
+    @_builtins.property
+    def uses(self) -> _containers.RepeatedCompositeFieldContainer[Global___MemberUse]:
+        """The members that have written, ordered by name. Only for admins and auditors."""
+
+    def __init__(
+        self,
+        *,
+        daily_bytes: _builtins.int = ...,
+        uses: _abc.Iterable[Global___MemberUse] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["daily_bytes", b"daily_bytes", "uses", b"uses"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DefaultAllowance: _TypeAlias = DefaultAllowance  # noqa: Y015
+
+@_typing.final
+class MemberUse(_message.Message):
+    """What one member has used of today's allowance."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    MEMBER_FIELD_NUMBER: _builtins.int
+    USED_BYTES_FIELD_NUMBER: _builtins.int
+    member: _builtins.str
+    """The member."""
+    used_bytes: _builtins.int
+    """The bytes of today, with the excess of earlier days."""
+    def __init__(
+        self,
+        *,
+        member: _builtins.str = ...,
+        used_bytes: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["member", b"member", "used_bytes", b"used_bytes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MemberUse: _TypeAlias = MemberUse  # noqa: Y015
 
 @_typing.final
 class Growth(_message.Message):

@@ -15,6 +15,7 @@ from twinledger.client import operations as op
 from twinledger.execution.step import limits_of
 from twinledger.execution.transaction import parse
 from twinledger.ledger.transaction import Signer, sign
+from twinledger.node.ordering.default_allowance import DefaultAllowance
 from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.preparation import Preparation
 from twinledger.node.ordering.reads import ReadHeights
@@ -99,6 +100,7 @@ def world(folder: Path) -> Iterator[World]:
             limits=lambda: limits_of(store),
             block_time_us=0,
             refusing=lambda: None,
+            allowance=DefaultAllowance(0),
         )
         yield World(chain, node, submission)
     chain.close()

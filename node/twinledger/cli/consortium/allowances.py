@@ -9,8 +9,8 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_table, time_text, wants_json
 from twinledger.cli.shell.sizes import size_text
-from twinledger.client.internal.governing import read_uses
-from twinledger.consortium.governance.allowances import TOTAL, Use
+from twinledger.client.internal.governing import MemberUse, read_uses
+from twinledger.consortium.governance.allowances import TOTAL
 from twinledger.ledger.catalogue.steps import Step
 
 
@@ -19,30 +19,36 @@ from twinledger.ledger.catalogue.steps import Step
 def allowances(connection: Connection) -> None:
     """Shows how much each member may write in a day, and has written.
 
-    It is for admins and auditors. Days are those of UTC.
+    It is for admins and auditors. Days are those of UTC. Where the members have voted for no
+    allowance, it shows the default of the node that it asks.
     """
     uses = connection.run(read_uses)
     if wants_json():
-        print_json({"members": [_json(*each) for each in uses.items()]})
-    elif any(uses.values()):
-        rows = [(member, *_cells(use)) for member, use in uses.items()]
-        print_table(("MEMBER", "A DAY", "USED", "REFUSED UNTIL"), rows)
+        print_json({"members": [_json(each) for each in uses]})
+    elif any(each.use for each in uses):
+        rows = [_cells(each) for each in uses]
+        print_table(("MEMBER", "A DAY", "USED", "REFUSED UNTIL", "SET BY"), rows)
     else:
         command = next_command(Step.PROPOSE_ALLOWANCE)
         click.echo(f"Every member may write without a limit. To set one: {command}")
 
 
-def _json(member: str, use: Use | None) -> dict[str, Any]:
+def _json(entry: MemberUse) -> dict[str, Any]:
+    use = entry.use
     return {
-        "member": member,
+        "member": entry.member,
         "daily_bytes": use and use.daily_bytes,
         "used_bytes": use and use.counters.get(TOTAL, 0),
         "refused_until_us": (use and use.spent_until_us()) or None,
+        "default_of": entry.default_of,
     }
 
 
-def _cells(use: Use | None) -> tuple[str, str, str | None]:
+def _cells(entry: MemberUse) -> tuple[str | None, ...]:
+    use = entry.use
     if use is None:
-        return "no limit", "-", "-"
+        return entry.member, "no limit", "-", "-", "-"
     until = time_text(use.spent_until_us()) if use.spent_until_us() else "-"
-    return size_text(use.daily_bytes), size_text(use.counters.get(TOTAL, 0)), until
+    source = f"the default of {entry.default_of}" if entry.default_of else "a vote"
+    used = size_text(use.counters.get(TOTAL, 0))
+    return entry.member, size_text(use.daily_bytes), used, until, source

@@ -142,7 +142,8 @@ def rules(texts: tuple[str, ...]) -> Change:
 def allowance(size: str, member: str | None) -> Change:
     """Limits the bytes that each member may add to the ledger in a day.
 
-    SIZE is such as 500MiB or 2GB, or `off`, which ends the allowance. It needs protocol 3.
+    SIZE is such as 500MiB or 2GB, or `off`, which leaves only the nodes' default. It needs
+    protocol 3.
     """
     setting = setting_of("" if member is None else names.member(member))
     return ChangeRules((), ((setting, 0 if size == "off" else read_size(size)),))

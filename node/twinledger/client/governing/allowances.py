@@ -1,17 +1,47 @@
-"""Reads, with a proof, what each member has used of its allowance."""
+"""Reads what each member has used of its allowance."""
 
 from typing import cast
 
 from twinledger.client import proofs
 from twinledger.client.ledger import Ledger
 from twinledger.consortium.governance import allowances
-from twinledger.consortium.governance.allowances import ALLOWANCES_KEY, Use
+from twinledger.consortium.governance.allowances import ALLOWANCES_KEY, TOTAL, Use
+from twinledger.ledger.frozen import frozen
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.state import StateView
 from twinledger.proofs.claims import StateClaim
 
 
-async def read_uses(ledger: Ledger) -> dict[str, Use | None]:
-    """Returns every member's use today; None for one without an allowance."""
+@frozen
+class MemberUse:
+    """A member's use of its allowance today.
+
+    Attributes:
+        member: The member.
+        use: Its allowance and its counters; None if it has no allowance.
+        default_of: The node whose default that is, on its word; None if it is voted and proven.
+    """
+
+    member: str
+    use: Use | None
+    default_of: str | None = None
+
+
+async def read_uses(ledger: Ledger) -> list[MemberUse]:
+    """Returns every member's use of its voted allowance, or else of the asked node's default."""
+    voted, status = await _voted_uses(ledger), await ledger.status()
+    default, uses = status.default_allowance, []
+    for member, use in voted.items():
+        if use is None and default is not None:
+            counters = {TOTAL: default.used_bytes.get(member, 0)}
+            counted = Use(default.daily_bytes, ledger.now_us // DAY_US, counters)
+            uses.append(MemberUse(member, counted, status.node_id))
+        else:
+            uses.append(MemberUse(member, use))
+    return uses
+
+
+async def _voted_uses(ledger: Ledger) -> dict[str, Use | None]:
     now = await ledger.consortium()
     members = [str(each.name) for each in now.consortium.members]
     if now.protocol_in_force < allowances.PROTOCOL:

@@ -1,3 +1,4 @@
+from twinledger.client.governing.allowances import MemberUse as MemberUse
 from twinledger.client.governing.allowances import read_uses as read_uses
 from twinledger.client.governing.moves import check_move as check_move
 from twinledger.client.governing.removals import answering_nodes as answering_nodes

@@ -264,6 +264,28 @@ class Growth:
 
 
 @frozen
+class DefaultAllowance:
+    """The allowance that a node applies to a member for which the members have voted none.
+
+    Attributes:
+        daily_bytes: The bytes that each member may add in a day of UTC.
+        used_bytes: What each member has used today, as far as the node has counted since it
+            started. Only admins and auditors get it.
+    """
+
+    daily_bytes: int
+    used_bytes: Mapping[str, int] = field(default_factory=dict)
+
+    @classmethod
+    def from_message(
+        cls, message: operator_service_pb2.DefaultAllowance
+    ) -> "DefaultAllowance | None":
+        """Converts the protobuf message; None if it is empty."""
+        used = {from_node(it.member, _WARNING_LENGTH_MAX): it.used_bytes for it in message.uses}
+        return cls(message.daily_bytes, used) if message.daily_bytes else None
+
+
+@frozen
 class NodeStatus:
     """A node's status; the fields are those of operator_service.proto, times in microseconds.
 
@@ -285,6 +307,7 @@ class NodeStatus:
         pending_protocol_height: The first block of that version.
         growth: How fast its data grows; None if it does not say.
         private_series: The private series that it holds; None if there are none.
+        default_allowance: Its own daily allowance for each member; None if it has none.
     """
 
     node_id: str
@@ -322,6 +345,7 @@ class NodeStatus:
     pending_protocol_height: int | None = None
     growth: Growth | None = None
     private_series: HeldSeries | None = None
+    default_allowance: DefaultAllowance | None = None
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.GetStatusResponse) -> "NodeStatus":
@@ -362,6 +386,7 @@ class NodeStatus:
             pending_protocol_height=optional(message, "pending_protocol_height"),
             private_series=HeldSeries.from_message(message.private_series),
             growth=Growth.from_message(message.growth) if message.HasField("growth") else None,
+            default_allowance=DefaultAllowance.from_message(message.default_allowance),
         )
 
 

@@ -110,11 +110,16 @@ class Use:
         return encode({**self.counters, "day": self.day})
 
 
+def allowance_of(allowances: Mapping[str, int], member: str) -> int:
+    """Returns a member's own allowance, or else the general one; 0 if there is neither."""
+    return allowances.get(setting_of(member)) or allowances.get(SETTING, 0)
+
+
 def use_of(
     state: StateView, allowances: Mapping[str, int], member: str, time_us: int
 ) -> Use | None:
     """Returns a member's use at a time, or None if no allowance applies to it."""
-    daily_bytes = allowances.get(setting_of(member)) or allowances.get(SETTING)
+    daily_bytes = allowance_of(allowances, member)
     if not daily_bytes:
         return None
     stored = read_numbers(state.get(used_key(member)))

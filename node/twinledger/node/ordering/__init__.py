@@ -9,6 +9,7 @@ Read in the order that a transaction travels:
    `screening` has found no private value in it. `lag` says when that needs a newer state.
    `known_public` spares it the disk, and `creations` knows the twins that are about to exist.
    `deferring` keeps samples out of the blocks behind what may make them private.
+   `default_allowance` refuses it if its member has written too much today.
 2. `pool` holds it; `fair_queue` shares the pool and the threads fairly.
 3. `proposer` forwards it to the leader, or puts it into a block.
 4. `replica` runs the consensus core against the log and the peers, and `ticker` gives it time.

@@ -32,6 +32,7 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import TransactionId, author_names, id_of
 from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.default_allowance import DefaultAllowance
 from twinledger.node.ordering.fair_queue import Account, Line, in_pieces
 from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
@@ -154,7 +155,8 @@ class _NextBlock:
         state: The newest state.
         exposing: The refusals of the screening.
         follower: The node that forwarded the transactions, if any.
-        meter: The allowances, if there are any.
+        meter: The voted allowances, if there are any.
+        default: The allowance of the other members; None unless a client submits them.
     """
 
     height: int
@@ -164,6 +166,7 @@ class _NextBlock:
     exposing: Refusals
     follower: NodeId | None
     meter: Meter | None
+    default: DefaultAllowance | None = None
     _records: dict[IdentityName, IdentityRecord] = field(default_factory=dict)
     _accounts: dict[IdentityName, Account] = field(default_factory=dict)
 
@@ -178,8 +181,10 @@ class _NextBlock:
         author = check_signers(transaction, self.state, self.time_us, self._records)[0]
         if transaction.id in self.exposing:
             raise self.exposing[transaction.id]
-        if self.meter is not None:
+        if self.meter is not None and self.meter.covers(author.member):
             self.meter.check(self.state, transaction, author)
+        elif self.default is not None:
+            self.default.admit(transaction, author, self.time_us)
         if author.identity not in self._accounts:
             self._accounts[author.identity] = _account(author, self.follower)
         return self._accounts[author.identity]
@@ -199,6 +204,7 @@ class Submission:
     block_time_us: int
     refusing: Callable[[], LedgerError | None]
     """Returns why nothing is accepted now (stopping, or low disk space), or None."""
+    allowance: DefaultAllowance
     _complete_from_us: int = field(init=False)
     """This node knows the ids of all executed transactions that expire at this time or later. It
     may have forgotten those that expired before it started.
@@ -283,10 +289,10 @@ class Submission:
     ) -> list[tuple[int, LedgerError]]:
         """Admits transactions that a follower forwards, and returns the refusals by position.
 
-        The checks are the same as for clients, because leaders are judged by every transaction in
-        the pool. The follower gives up on a refused transaction if its own checks fail too. So a
-        new leader refuses nothing until it has executed all blocks of earlier leaders, which may
-        hold it.
+        But for the default allowance, the checks are the same as for clients, because leaders are
+        judged by every transaction in the pool. The follower gives up on a refused transaction if
+        its own checks fail too. So a new leader refuses nothing until it has executed all blocks of
+        earlier leaders, which may hold it.
 
         A follower forwards its copy again when a block held another copy that did not count. It may
         have executed that block before this node, so a different pending copy means nothing until
@@ -420,6 +426,7 @@ class Submission:
     ) -> list[_Submitted]:
         """Admits transactions for which a caller has just released these parts of the pool."""
         statuses, block, refusal = list[_Submitted](), self._next_block(exposing), self.refusing()
+        block.default = self.allowance
         for prepared, part in zip(piece, parts, strict=True):
             each = prepared.transaction
             if each is None or prepared.error is not None:

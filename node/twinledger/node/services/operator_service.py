@@ -24,6 +24,7 @@ from twinledger.node.monitoring.growth_watch import GrowthWatch
 from twinledger.node.monitoring.monitors import Monitors
 from twinledger.node.monitoring.readiness import Readiness
 from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.ordering.default_allowance import DefaultAllowance
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
@@ -60,6 +61,7 @@ class OperatorService:
     content: ContentAlarms
     segments: Segments
     growth: GrowthWatch
+    default_allowance: DefaultAllowance
     backups: BackupSender
     setup_warnings: Callable[[], list[str]]
     started_s: float
@@ -107,7 +109,17 @@ class OperatorService:
         )
         self._add_heads(response)
         self._add_protocol(response)
+        self._add_allowance(response, with_uses=with_writers)
         return response
+
+    def _add_allowance(self, response: pb.GetStatusResponse, *, with_uses: bool) -> None:
+        allowance = self.default_allowance
+        if not allowance.daily_bytes:
+            return
+        response.default_allowance.daily_bytes = allowance.daily_bytes
+        if with_uses:
+            for member, size in sorted(allowance.used_bytes(self.replica.clock.now_us()).items()):
+                response.default_allowance.uses.add(member=member, used_bytes=size)
 
     def _add_protocol(self, response: pb.GetStatusResponse) -> None:
         protocol = load_protocol(self.resources.stores.chain.newest)

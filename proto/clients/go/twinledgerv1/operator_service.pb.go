@@ -610,8 +610,10 @@ type GetStatusResponse struct {
 	Growth *Growth `protobuf:"bytes,34,opt,name=growth,proto3" json:"growth,omitempty"`
 	// The private series that it holds; absent if there are none.
 	PrivateSeries *HeldSeries `protobuf:"bytes,35,opt,name=private_series,json=privateSeries,proto3" json:"private_series,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The allowance that it applies where the members have voted for none; absent if it has none.
+	DefaultAllowance *DefaultAllowance `protobuf:"bytes,36,opt,name=default_allowance,json=defaultAllowance,proto3" json:"default_allowance,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -889,6 +891,123 @@ func (x *GetStatusResponse) GetPrivateSeries() *HeldSeries {
 	return nil
 }
 
+func (x *GetStatusResponse) GetDefaultAllowance() *DefaultAllowance {
+	if x != nil {
+		return x.DefaultAllowance
+	}
+	return nil
+}
+
+// A node's own daily allowance for each member, and its counts since it started.
+type DefaultAllowance struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The bytes that a member may add in a day of UTC.
+	DailyBytes uint64 `protobuf:"varint,1,opt,name=daily_bytes,json=dailyBytes,proto3" json:"daily_bytes,omitempty"`
+	// The members that have written, ordered by name. Only for admins and auditors.
+	Uses          []*MemberUse `protobuf:"bytes,2,rep,name=uses,proto3" json:"uses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DefaultAllowance) Reset() {
+	*x = DefaultAllowance{}
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DefaultAllowance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DefaultAllowance) ProtoMessage() {}
+
+func (x *DefaultAllowance) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DefaultAllowance.ProtoReflect.Descriptor instead.
+func (*DefaultAllowance) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DefaultAllowance) GetDailyBytes() uint64 {
+	if x != nil {
+		return x.DailyBytes
+	}
+	return 0
+}
+
+func (x *DefaultAllowance) GetUses() []*MemberUse {
+	if x != nil {
+		return x.Uses
+	}
+	return nil
+}
+
+// What one member has used of today's allowance.
+type MemberUse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The member.
+	Member string `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	// The bytes of today, with the excess of earlier days.
+	UsedBytes     uint64 `protobuf:"varint,2,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberUse) Reset() {
+	*x = MemberUse{}
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberUse) ProtoMessage() {}
+
+func (x *MemberUse) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberUse.ProtoReflect.Descriptor instead.
+func (*MemberUse) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *MemberUse) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *MemberUse) GetUsedBytes() uint64 {
+	if x != nil {
+		return x.UsedBytes
+	}
+	return 0
+}
+
 // The growth of a node's data, from readings that are five minutes apart.
 type Growth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -909,7 +1028,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[6]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -921,7 +1040,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[6]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -934,7 +1053,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{6}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Growth) GetStoredBytes() uint64 {
@@ -985,7 +1104,7 @@ type WriterShare struct {
 
 func (x *WriterShare) Reset() {
 	*x = WriterShare{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[7]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1116,7 @@ func (x *WriterShare) String() string {
 func (*WriterShare) ProtoMessage() {}
 
 func (x *WriterShare) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[7]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1129,7 @@ func (x *WriterShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterShare.ProtoReflect.Descriptor instead.
 func (*WriterShare) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{7}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WriterShare) GetIdentity() string {
@@ -1041,7 +1160,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[8]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1172,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[8]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1185,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{8}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1098,7 +1217,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[9]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1110,7 +1229,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[9]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1123,7 +1242,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{9}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -1158,7 +1277,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[10]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1289,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[10]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1302,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{10}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DrainRequest) GetUndo() bool {
@@ -1204,7 +1323,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[11]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1335,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[11]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1348,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{11}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DrainResponse) GetWaitsFor() []string {
@@ -1252,7 +1371,7 @@ type ShutOutRequest struct {
 
 func (x *ShutOutRequest) Reset() {
 	*x = ShutOutRequest{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[12]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1264,7 +1383,7 @@ func (x *ShutOutRequest) String() string {
 func (*ShutOutRequest) ProtoMessage() {}
 
 func (x *ShutOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[12]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1277,7 +1396,7 @@ func (x *ShutOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutOutRequest.ProtoReflect.Descriptor instead.
 func (*ShutOutRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{12}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShutOutRequest) GetMember() string {
@@ -1307,7 +1426,7 @@ type ShutOutResponse struct {
 
 func (x *ShutOutResponse) Reset() {
 	*x = ShutOutResponse{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[13]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1438,7 @@ func (x *ShutOutResponse) String() string {
 func (*ShutOutResponse) ProtoMessage() {}
 
 func (x *ShutOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[13]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1451,7 @@ func (x *ShutOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutOutResponse.ProtoReflect.Descriptor instead.
 func (*ShutOutResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{13}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ShutOutResponse) GetMembers() []string {
@@ -1368,7 +1487,7 @@ type HeldSeries struct {
 
 func (x *HeldSeries) Reset() {
 	*x = HeldSeries{}
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[14]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1499,7 @@ func (x *HeldSeries) String() string {
 func (*HeldSeries) ProtoMessage() {}
 
 func (x *HeldSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_operator_service_proto_msgTypes[14]
+	mi := &file_twinledger_v1_operator_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1512,7 @@ func (x *HeldSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldSeries.ProtoReflect.Descriptor instead.
 func (*HeldSeries) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{14}
+	return file_twinledger_v1_operator_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeldSeries) GetCollections() uint64 {
@@ -1466,7 +1585,7 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12$\n" +
 	"\x0evalid_until_us\x18\x02 \x01(\x03R\fvalidUntilUs\x12\x1b\n" +
 	"\tdays_left\x18\x03 \x01(\x05R\bdaysLeft\"\x12\n" +
-	"\x10GetStatusRequest\"\xf7\v\n" +
+	"\x10GetStatusRequest\"\xc5\f\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x19\n" +
@@ -1504,7 +1623,8 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\x10pending_protocol\x18  \x01(\rH\x06R\x0fpendingProtocol\x88\x01\x01\x12;\n" +
 	"\x17pending_protocol_height\x18! \x01(\x04H\aR\x15pendingProtocolHeight\x88\x01\x01\x12-\n" +
 	"\x06growth\x18\" \x01(\v2\x15.twinledger.v1.GrowthR\x06growth\x12@\n" +
-	"\x0eprivate_series\x18# \x01(\v2\x19.twinledger.v1.HeldSeriesR\rprivateSeriesB\x13\n" +
+	"\x0eprivate_series\x18# \x01(\v2\x19.twinledger.v1.HeldSeriesR\rprivateSeries\x12L\n" +
+	"\x11default_allowance\x18$ \x01(\v2\x1f.twinledger.v1.DefaultAllowanceR\x10defaultAllowanceB\x13\n" +
 	"\x11_certified_heightB\x10\n" +
 	"\x0e_signed_heightB\b\n" +
 	"\x06_readyB\x12\n" +
@@ -1512,7 +1632,15 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\x17_proposal_expires_at_usB\v\n" +
 	"\t_protocolB\x13\n" +
 	"\x11_pending_protocolB\x1a\n" +
-	"\x18_pending_protocol_height\"\x92\x02\n" +
+	"\x18_pending_protocol_height\"a\n" +
+	"\x10DefaultAllowance\x12\x1f\n" +
+	"\vdaily_bytes\x18\x01 \x01(\x04R\n" +
+	"dailyBytes\x12,\n" +
+	"\x04uses\x18\x02 \x03(\v2\x18.twinledger.v1.MemberUseR\x04uses\"B\n" +
+	"\tMemberUse\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1d\n" +
+	"\n" +
+	"used_bytes\x18\x02 \x01(\x04R\tusedBytes\"\x92\x02\n" +
 	"\x06Growth\x12&\n" +
 	"\fstored_bytes\x18\x01 \x01(\x04H\x00R\vstoredBytes\x88\x01\x01\x12'\n" +
 	"\rbytes_per_day\x18\x02 \x01(\x04H\x01R\vbytesPerDay\x88\x01\x01\x12\x1d\n" +
@@ -1577,7 +1705,7 @@ func file_twinledger_v1_operator_service_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_operator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_twinledger_v1_operator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_twinledger_v1_operator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_twinledger_v1_operator_service_proto_goTypes = []any{
 	(NodeRole)(0),                      // 0: twinledger.v1.NodeRole
 	(*PeerStatus)(nil),                 // 1: twinledger.v1.PeerStatus
@@ -1586,38 +1714,42 @@ var file_twinledger_v1_operator_service_proto_goTypes = []any{
 	(*CertificateValidity)(nil),        // 4: twinledger.v1.CertificateValidity
 	(*GetStatusRequest)(nil),           // 5: twinledger.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),          // 6: twinledger.v1.GetStatusResponse
-	(*Growth)(nil),                     // 7: twinledger.v1.Growth
-	(*WriterShare)(nil),                // 8: twinledger.v1.WriterShare
-	(*TransferLeadershipRequest)(nil),  // 9: twinledger.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 10: twinledger.v1.TransferLeadershipResponse
-	(*DrainRequest)(nil),               // 11: twinledger.v1.DrainRequest
-	(*DrainResponse)(nil),              // 12: twinledger.v1.DrainResponse
-	(*ShutOutRequest)(nil),             // 13: twinledger.v1.ShutOutRequest
-	(*ShutOutResponse)(nil),            // 14: twinledger.v1.ShutOutResponse
-	(*HeldSeries)(nil),                 // 15: twinledger.v1.HeldSeries
+	(*DefaultAllowance)(nil),           // 7: twinledger.v1.DefaultAllowance
+	(*MemberUse)(nil),                  // 8: twinledger.v1.MemberUse
+	(*Growth)(nil),                     // 9: twinledger.v1.Growth
+	(*WriterShare)(nil),                // 10: twinledger.v1.WriterShare
+	(*TransferLeadershipRequest)(nil),  // 11: twinledger.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 12: twinledger.v1.TransferLeadershipResponse
+	(*DrainRequest)(nil),               // 13: twinledger.v1.DrainRequest
+	(*DrainResponse)(nil),              // 14: twinledger.v1.DrainResponse
+	(*ShutOutRequest)(nil),             // 15: twinledger.v1.ShutOutRequest
+	(*ShutOutResponse)(nil),            // 16: twinledger.v1.ShutOutResponse
+	(*HeldSeries)(nil),                 // 17: twinledger.v1.HeldSeries
 }
 var file_twinledger_v1_operator_service_proto_depIdxs = []int32{
 	0,  // 0: twinledger.v1.GetStatusResponse.role:type_name -> twinledger.v1.NodeRole
 	1,  // 1: twinledger.v1.GetStatusResponse.peers:type_name -> twinledger.v1.PeerStatus
 	4,  // 2: twinledger.v1.GetStatusResponse.certificates:type_name -> twinledger.v1.CertificateValidity
-	7,  // 3: twinledger.v1.GetStatusResponse.growth:type_name -> twinledger.v1.Growth
-	15, // 4: twinledger.v1.GetStatusResponse.private_series:type_name -> twinledger.v1.HeldSeries
-	8,  // 5: twinledger.v1.Growth.writers:type_name -> twinledger.v1.WriterShare
-	5,  // 6: twinledger.v1.OperatorService.GetStatus:input_type -> twinledger.v1.GetStatusRequest
-	9,  // 7: twinledger.v1.OperatorService.TransferLeadership:input_type -> twinledger.v1.TransferLeadershipRequest
-	11, // 8: twinledger.v1.OperatorService.Drain:input_type -> twinledger.v1.DrainRequest
-	13, // 9: twinledger.v1.OperatorService.ShutOut:input_type -> twinledger.v1.ShutOutRequest
-	2,  // 10: twinledger.v1.OperatorService.Backup:input_type -> twinledger.v1.BackupRequest
-	6,  // 11: twinledger.v1.OperatorService.GetStatus:output_type -> twinledger.v1.GetStatusResponse
-	10, // 12: twinledger.v1.OperatorService.TransferLeadership:output_type -> twinledger.v1.TransferLeadershipResponse
-	12, // 13: twinledger.v1.OperatorService.Drain:output_type -> twinledger.v1.DrainResponse
-	14, // 14: twinledger.v1.OperatorService.ShutOut:output_type -> twinledger.v1.ShutOutResponse
-	3,  // 15: twinledger.v1.OperatorService.Backup:output_type -> twinledger.v1.BackupResponse
-	11, // [11:16] is the sub-list for method output_type
-	6,  // [6:11] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	9,  // 3: twinledger.v1.GetStatusResponse.growth:type_name -> twinledger.v1.Growth
+	17, // 4: twinledger.v1.GetStatusResponse.private_series:type_name -> twinledger.v1.HeldSeries
+	7,  // 5: twinledger.v1.GetStatusResponse.default_allowance:type_name -> twinledger.v1.DefaultAllowance
+	8,  // 6: twinledger.v1.DefaultAllowance.uses:type_name -> twinledger.v1.MemberUse
+	10, // 7: twinledger.v1.Growth.writers:type_name -> twinledger.v1.WriterShare
+	5,  // 8: twinledger.v1.OperatorService.GetStatus:input_type -> twinledger.v1.GetStatusRequest
+	11, // 9: twinledger.v1.OperatorService.TransferLeadership:input_type -> twinledger.v1.TransferLeadershipRequest
+	13, // 10: twinledger.v1.OperatorService.Drain:input_type -> twinledger.v1.DrainRequest
+	15, // 11: twinledger.v1.OperatorService.ShutOut:input_type -> twinledger.v1.ShutOutRequest
+	2,  // 12: twinledger.v1.OperatorService.Backup:input_type -> twinledger.v1.BackupRequest
+	6,  // 13: twinledger.v1.OperatorService.GetStatus:output_type -> twinledger.v1.GetStatusResponse
+	12, // 14: twinledger.v1.OperatorService.TransferLeadership:output_type -> twinledger.v1.TransferLeadershipResponse
+	14, // 15: twinledger.v1.OperatorService.Drain:output_type -> twinledger.v1.DrainResponse
+	16, // 16: twinledger.v1.OperatorService.ShutOut:output_type -> twinledger.v1.ShutOutResponse
+	3,  // 17: twinledger.v1.OperatorService.Backup:output_type -> twinledger.v1.BackupResponse
+	13, // [13:18] is the sub-list for method output_type
+	8,  // [8:13] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_operator_service_proto_init() }
@@ -1637,14 +1769,14 @@ func file_twinledger_v1_operator_service_proto_init() {
 		(*BackupResponse_Height)(nil),
 	}
 	file_twinledger_v1_operator_service_proto_msgTypes[5].OneofWrappers = []any{}
-	file_twinledger_v1_operator_service_proto_msgTypes[6].OneofWrappers = []any{}
+	file_twinledger_v1_operator_service_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_operator_service_proto_rawDesc), len(file_twinledger_v1_operator_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -30,7 +30,12 @@ group(["write", "--json"])
 
 def run(ending: str):
     command = [sys.executable, "-c", PROGRAM.format(ending)]
-    options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, "timeout": WITHIN_S}
+    options = {
+        "stdout": subprocess.PIPE,
+        "stderr": subprocess.PIPE,
+        "text": True,
+        "timeout": WITHIN_S,
+    }
     return subprocess.run(command, check=False, **options)
 
 

@@ -127,7 +127,7 @@ def test_abandoned_work_is_cancelled_when_nobody_else_waits_for_it(prepared_now)
     threads = Waiting()
     preparing = Preparation(threads, Limits, bytes(32))
     unused: dict[str, Any] = dict.fromkeys(("chain", "notifier", "proposer", "refusing"))
-    unused["screening"] = None
+    unused["screening"] = unused["allowance"] = None
     unused["pool"] = pool = Pool(20_000, 64 << 20)
     submission = Submission(preparation=preparing, limits=Limits, block_time_us=0, **unused)
 

@@ -37,6 +37,7 @@ class Waiting:
             limits=lambda: DEFAULT_LIMITS,
             block_time_us=chain.now_us,
             refusing=unused,
+            allowance=unused,
         )
         transaction = parse(raw, DEFAULT_LIMITS)
         self.pool.add(transaction.id, raw, transaction.expires_at_us, 1, Account("", ""))

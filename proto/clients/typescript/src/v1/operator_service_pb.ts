@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/operator_service.proto.
  */
 export const file_twinledger_v1_operator_service: GenFile = /*@__PURE__*/
-  fileDesc("CiR0d2lubGVkZ2VyL3YxL29wZXJhdG9yX3NlcnZpY2UucHJvdG8SDXR3aW5sZWRnZXIudjEi4QEKClBlZXJTdGF0dXMSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEhEKCWNvbm5lY3RlZBgDIAEoCBIUCgxtYXRjaF9oZWlnaHQYBCABKAQSGwoOY2xvY2tfYWhlYWRfdXMYBSABKANIAIgBARIaCg1yb3VuZF90cmlwX3VzGAYgASgESAGIAQESGQoMcmVhY2hlc19ub2RlGAcgASgISAKIAQFCEQoPX2Nsb2NrX2FoZWFkX3VzQhAKDl9yb3VuZF90cmlwX3VzQg8KDV9yZWFjaGVzX25vZGUiOgoNQmFja3VwUmVxdWVzdBIUCgxhZnRlcl9oZWlnaHQYASABKAQSEwoLc25hcHNob3RfaWQYAiABKAwiwwEKDkJhY2t1cFJlc3BvbnNlEhEKB2dlbmVzaXMYASABKAxIABIWCgxjZXJ0aWZpY2F0ZXMYAiABKAxIABISCghtYW5pZmVzdBgDIAEoDEgAEhcKDW1hbmlmZXN0X3BhcnQYCCABKAxIABIPCgVjaHVuaxgEIAEoDEgAEhAKBmJsb2NrcxgFIAEoDEgAEhwKEm5ld2VzdF9jZXJ0aWZpY2F0ZRgHIAEoDEgAEhAKBmhlaWdodBgGIAEoBEgAQgYKBHBhcnQiUQoTQ2VydGlmaWNhdGVWYWxpZGl0eRIPCgdub2RlX2lkGAEgASgJEhYKDnZhbGlkX3VudGlsX3VzGAIgASgDEhEKCWRheXNfbGVmdBgDIAEoBSISChBHZXRTdGF0dXNSZXF1ZXN0IskIChFHZXRTdGF0dXNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg4KBm1lbWJlchgCIAEoCRIQCghjaGFpbl9pZBgDIAEoDBIlCgRyb2xlGAQgASgOMhcudHdpbmxlZGdlci52MS5Ob2RlUm9sZRIMCgR0ZXJtGAUgASgEEhEKCWxlYWRlcl9pZBgGIAEoCRIOCgZoZWlnaHQYByABKAQSGAoQY29tbWl0dGVkX2hlaWdodBgIIAEoBBIWCg5hcHBsaWVkX2hlaWdodBgJIAEoBBIMCgRoZWFkGAogASgMEhUKDWJsb2NrX3RpbWVfdXMYCyABKAMSGQoRcG9vbF90cmFuc2FjdGlvbnMYDCABKA0SEgoKcG9vbF9ieXRlcxgNIAEoBBIVCg1wb29sX2NhcGFjaXR5GA4gASgNEigKBXBlZXJzGA8gAygLMhkudHdpbmxlZGdlci52MS5QZWVyU3RhdHVzEhcKD2Rpc2tfZnJlZV9ieXRlcxgQIAEoBBIRCgl1cHRpbWVfdXMYESABKAMSDwoHdmVyc2lvbhgSIAEoCRIQCgh3YXJuaW5ncxgTIAMoCRIdChBjZXJ0aWZpZWRfaGVpZ2h0GBQgASgESACIAQESFgoOY2VydGlmaWVkX2F0X3MYFSABKAMSGgoNc2lnbmVkX2hlaWdodBgWIAEoBEgBiAEBEhYKDmV2aWRlbmNlX2NvdW50GBcgASgNEjgKDGNlcnRpZmljYXRlcxgYIAMoCzIiLnR3aW5sZWRnZXIudjEuQ2VydGlmaWNhdGVWYWxpZGl0eRIQCghzaHV0X291dBgZIAMoCRIWCg5jbG9ja19haGVhZF91cxgaIAEoAxISCgVyZWFkeRgbIAEoCEgCiAEBEhwKD2JhY2tlZF91cF9hdF91cxgcIAEoA0gDiAEBEiMKFnByb3Bvc2FsX2V4cGlyZXNfYXRfdXMYHSABKANIBIgBARIZChFwcm90b2NvbF92ZXJzaW9ucxgeIAMoDRIVCghwcm90b2NvbBgfIAEoDUgFiAEBEh0KEHBlbmRpbmdfcHJvdG9jb2wYICABKA1IBogBARIkChdwZW5kaW5nX3Byb3RvY29sX2hlaWdodBghIAEoBEgHiAEBEiUKBmdyb3d0aBgiIAEoCzIVLnR3aW5sZWRnZXIudjEuR3Jvd3RoEjEKDnByaXZhdGVfc2VyaWVzGCMgASgLMhkudHdpbmxlZGdlci52MS5IZWxkU2VyaWVzQhMKEV9jZXJ0aWZpZWRfaGVpZ2h0QhAKDl9zaWduZWRfaGVpZ2h0QggKBl9yZWFkeUISChBfYmFja2VkX3VwX2F0X3VzQhkKF19wcm9wb3NhbF9leHBpcmVzX2F0X3VzQgsKCV9wcm90b2NvbEITChFfcGVuZGluZ19wcm90b2NvbEIaChhfcGVuZGluZ19wcm90b2NvbF9oZWlnaHQi1QEKBkdyb3d0aBIZCgxzdG9yZWRfYnl0ZXMYASABKARIAIgBARIaCg1ieXRlc19wZXJfZGF5GAIgASgESAGIAQESEgoKbWVhc3VyZWRfcxgDIAEoBBIcCg9kYXlzX3VudGlsX2Z1bGwYBCABKAFIAogBARIrCgd3cml0ZXJzGAUgAygLMhoudHdpbmxlZGdlci52MS5Xcml0ZXJTaGFyZUIPCg1fc3RvcmVkX2J5dGVzQhAKDl9ieXRlc19wZXJfZGF5QhIKEF9kYXlzX3VudGlsX2Z1bGwiLgoLV3JpdGVyU2hhcmUSEAoIaWRlbnRpdHkYASABKAkSDQoFc2hhcmUYAiABKAEiNQoZVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBIKCgJ0bxgBIAEoCRIMCgRjYWxsGAIgASgIIk4KGlRyYW5zZmVyTGVhZGVyc2hpcFJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoCRIMCgR0ZXJtGAIgASgEEg8KB2NhbGxlcnMYAyADKAkiHAoMRHJhaW5SZXF1ZXN0EgwKBHVuZG8YASABKAgiIgoNRHJhaW5SZXNwb25zZRIRCgl3YWl0c19mb3IYASADKAkiLgoOU2h1dE91dFJlcXVlc3QSDgoGbWVtYmVyGAEgASgJEgwKBHVuZG8YAiABKAgiNAoPU2h1dE91dFJlc3BvbnNlEg8KB21lbWJlcnMYASADKAkSEAoId2FybmluZ3MYAiADKAkiggEKCkhlbGRTZXJpZXMSEwoLY29sbGVjdGlvbnMYASABKAQSFAoMc3RvcmVkX2J5dGVzGAIgASgEEhUKDW1pc3NpbmdfZmlsZXMYAyABKAQSFAoMb3ZlcmR1ZV9kYXlzGAQgASgEEhwKFHVuY29uZmlybWVkX2VyYXN1cmVzGAUgASgEKqABCghOb2RlUm9sZRIZChVOT0RFX1JPTEVfVU5TUEVDSUZJRUQQABIWChJOT0RFX1JPTEVfRk9MTE9XRVIQARIbChdOT0RFX1JPTEVfUFJFX0NBTkRJREFURRACEhcKE05PREVfUk9MRV9DQU5ESURBVEUQAxIUChBOT0RFX1JPTEVfTEVBREVSEAQSFQoRTk9ERV9ST0xFX0xFQVJORVIQBTKjAwoPT3BlcmF0b3JTZXJ2aWNlEk4KCUdldFN0YXR1cxIfLnR3aW5sZWRnZXIudjEuR2V0U3RhdHVzUmVxdWVzdBogLnR3aW5sZWRnZXIudjEuR2V0U3RhdHVzUmVzcG9uc2USaQoSVHJhbnNmZXJMZWFkZXJzaGlwEigudHdpbmxlZGdlci52MS5UcmFuc2ZlckxlYWRlcnNoaXBSZXF1ZXN0GikudHdpbmxlZGdlci52MS5UcmFuc2ZlckxlYWRlcnNoaXBSZXNwb25zZRJCCgVEcmFpbhIbLnR3aW5sZWRnZXIudjEuRHJhaW5SZXF1ZXN0GhwudHdpbmxlZGdlci52MS5EcmFpblJlc3BvbnNlEkgKB1NodXRPdXQSHS50d2lubGVkZ2VyLnYxLlNodXRPdXRSZXF1ZXN0Gh4udHdpbmxlZGdlci52MS5TaHV0T3V0UmVzcG9uc2USRwoGQmFja3VwEhwudHdpbmxlZGdlci52MS5CYWNrdXBSZXF1ZXN0Gh0udHdpbmxlZGdlci52MS5CYWNrdXBSZXNwb25zZTABQkRCFE9wZXJhdG9yU2VydmljZVByb3RvUAFaKnR3aW5sZWRnZXIuZXhhbXBsZS90d2lubGVkZ2VyL3R3aW5sZWRnZXJ2MWIGcHJvdG8z");
+  fileDesc("CiR0d2lubGVkZ2VyL3YxL29wZXJhdG9yX3NlcnZpY2UucHJvdG8SDXR3aW5sZWRnZXIudjEi4QEKClBlZXJTdGF0dXMSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEhEKCWNvbm5lY3RlZBgDIAEoCBIUCgxtYXRjaF9oZWlnaHQYBCABKAQSGwoOY2xvY2tfYWhlYWRfdXMYBSABKANIAIgBARIaCg1yb3VuZF90cmlwX3VzGAYgASgESAGIAQESGQoMcmVhY2hlc19ub2RlGAcgASgISAKIAQFCEQoPX2Nsb2NrX2FoZWFkX3VzQhAKDl9yb3VuZF90cmlwX3VzQg8KDV9yZWFjaGVzX25vZGUiOgoNQmFja3VwUmVxdWVzdBIUCgxhZnRlcl9oZWlnaHQYASABKAQSEwoLc25hcHNob3RfaWQYAiABKAwiwwEKDkJhY2t1cFJlc3BvbnNlEhEKB2dlbmVzaXMYASABKAxIABIWCgxjZXJ0aWZpY2F0ZXMYAiABKAxIABISCghtYW5pZmVzdBgDIAEoDEgAEhcKDW1hbmlmZXN0X3BhcnQYCCABKAxIABIPCgVjaHVuaxgEIAEoDEgAEhAKBmJsb2NrcxgFIAEoDEgAEhwKEm5ld2VzdF9jZXJ0aWZpY2F0ZRgHIAEoDEgAEhAKBmhlaWdodBgGIAEoBEgAQgYKBHBhcnQiUQoTQ2VydGlmaWNhdGVWYWxpZGl0eRIPCgdub2RlX2lkGAEgASgJEhYKDnZhbGlkX3VudGlsX3VzGAIgASgDEhEKCWRheXNfbGVmdBgDIAEoBSISChBHZXRTdGF0dXNSZXF1ZXN0IoUJChFHZXRTdGF0dXNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg4KBm1lbWJlchgCIAEoCRIQCghjaGFpbl9pZBgDIAEoDBIlCgRyb2xlGAQgASgOMhcudHdpbmxlZGdlci52MS5Ob2RlUm9sZRIMCgR0ZXJtGAUgASgEEhEKCWxlYWRlcl9pZBgGIAEoCRIOCgZoZWlnaHQYByABKAQSGAoQY29tbWl0dGVkX2hlaWdodBgIIAEoBBIWCg5hcHBsaWVkX2hlaWdodBgJIAEoBBIMCgRoZWFkGAogASgMEhUKDWJsb2NrX3RpbWVfdXMYCyABKAMSGQoRcG9vbF90cmFuc2FjdGlvbnMYDCABKA0SEgoKcG9vbF9ieXRlcxgNIAEoBBIVCg1wb29sX2NhcGFjaXR5GA4gASgNEigKBXBlZXJzGA8gAygLMhkudHdpbmxlZGdlci52MS5QZWVyU3RhdHVzEhcKD2Rpc2tfZnJlZV9ieXRlcxgQIAEoBBIRCgl1cHRpbWVfdXMYESABKAMSDwoHdmVyc2lvbhgSIAEoCRIQCgh3YXJuaW5ncxgTIAMoCRIdChBjZXJ0aWZpZWRfaGVpZ2h0GBQgASgESACIAQESFgoOY2VydGlmaWVkX2F0X3MYFSABKAMSGgoNc2lnbmVkX2hlaWdodBgWIAEoBEgBiAEBEhYKDmV2aWRlbmNlX2NvdW50GBcgASgNEjgKDGNlcnRpZmljYXRlcxgYIAMoCzIiLnR3aW5sZWRnZXIudjEuQ2VydGlmaWNhdGVWYWxpZGl0eRIQCghzaHV0X291dBgZIAMoCRIWCg5jbG9ja19haGVhZF91cxgaIAEoAxISCgVyZWFkeRgbIAEoCEgCiAEBEhwKD2JhY2tlZF91cF9hdF91cxgcIAEoA0gDiAEBEiMKFnByb3Bvc2FsX2V4cGlyZXNfYXRfdXMYHSABKANIBIgBARIZChFwcm90b2NvbF92ZXJzaW9ucxgeIAMoDRIVCghwcm90b2NvbBgfIAEoDUgFiAEBEh0KEHBlbmRpbmdfcHJvdG9jb2wYICABKA1IBogBARIkChdwZW5kaW5nX3Byb3RvY29sX2hlaWdodBghIAEoBEgHiAEBEiUKBmdyb3d0aBgiIAEoCzIVLnR3aW5sZWRnZXIudjEuR3Jvd3RoEjEKDnByaXZhdGVfc2VyaWVzGCMgASgLMhkudHdpbmxlZGdlci52MS5IZWxkU2VyaWVzEjoKEWRlZmF1bHRfYWxsb3dhbmNlGCQgASgLMh8udHdpbmxlZGdlci52MS5EZWZhdWx0QWxsb3dhbmNlQhMKEV9jZXJ0aWZpZWRfaGVpZ2h0QhAKDl9zaWduZWRfaGVpZ2h0QggKBl9yZWFkeUISChBfYmFja2VkX3VwX2F0X3VzQhkKF19wcm9wb3NhbF9leHBpcmVzX2F0X3VzQgsKCV9wcm90b2NvbEITChFfcGVuZGluZ19wcm90b2NvbEIaChhfcGVuZGluZ19wcm90b2NvbF9oZWlnaHQiTwoQRGVmYXVsdEFsbG93YW5jZRITCgtkYWlseV9ieXRlcxgBIAEoBBImCgR1c2VzGAIgAygLMhgudHdpbmxlZGdlci52MS5NZW1iZXJVc2UiLwoJTWVtYmVyVXNlEg4KBm1lbWJlchgBIAEoCRISCgp1c2VkX2J5dGVzGAIgASgEItUBCgZHcm93dGgSGQoMc3RvcmVkX2J5dGVzGAEgASgESACIAQESGgoNYnl0ZXNfcGVyX2RheRgCIAEoBEgBiAEBEhIKCm1lYXN1cmVkX3MYAyABKAQSHAoPZGF5c191bnRpbF9mdWxsGAQgASgBSAKIAQESKwoHd3JpdGVycxgFIAMoCzIaLnR3aW5sZWRnZXIudjEuV3JpdGVyU2hhcmVCDwoNX3N0b3JlZF9ieXRlc0IQCg5fYnl0ZXNfcGVyX2RheUISChBfZGF5c191bnRpbF9mdWxsIi4KC1dyaXRlclNoYXJlEhAKCGlkZW50aXR5GAEgASgJEg0KBXNoYXJlGAIgASgBIjUKGVRyYW5zZmVyTGVhZGVyc2hpcFJlcXVlc3QSCgoCdG8YASABKAkSDAoEY2FsbBgCIAEoCCJOChpUcmFuc2ZlckxlYWRlcnNoaXBSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAkSDAoEdGVybRgCIAEoBBIPCgdjYWxsZXJzGAMgAygJIhwKDERyYWluUmVxdWVzdBIMCgR1bmRvGAEgASgIIiIKDURyYWluUmVzcG9uc2USEQoJd2FpdHNfZm9yGAEgAygJIi4KDlNodXRPdXRSZXF1ZXN0Eg4KBm1lbWJlchgBIAEoCRIMCgR1bmRvGAIgASgIIjQKD1NodXRPdXRSZXNwb25zZRIPCgdtZW1iZXJzGAEgAygJEhAKCHdhcm5pbmdzGAIgAygJIoIBCgpIZWxkU2VyaWVzEhMKC2NvbGxlY3Rpb25zGAEgASgEEhQKDHN0b3JlZF9ieXRlcxgCIAEoBBIVCg1taXNzaW5nX2ZpbGVzGAMgASgEEhQKDG92ZXJkdWVfZGF5cxgEIAEoBBIcChR1bmNvbmZpcm1lZF9lcmFzdXJlcxgFIAEoBCqgAQoITm9kZVJvbGUSGQoVTk9ERV9ST0xFX1VOU1BFQ0lGSUVEEAASFgoSTk9ERV9ST0xFX0ZPTExPV0VSEAESGwoXTk9ERV9ST0xFX1BSRV9DQU5ESURBVEUQAhIXChNOT0RFX1JPTEVfQ0FORElEQVRFEAMSFAoQTk9ERV9ST0xFX0xFQURFUhAEEhUKEU5PREVfUk9MRV9MRUFSTkVSEAUyowMKD09wZXJhdG9yU2VydmljZRJOCglHZXRTdGF0dXMSHy50d2lubGVkZ2VyLnYxLkdldFN0YXR1c1JlcXVlc3QaIC50d2lubGVkZ2VyLnYxLkdldFN0YXR1c1Jlc3BvbnNlEmkKElRyYW5zZmVyTGVhZGVyc2hpcBIoLnR3aW5sZWRnZXIudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVxdWVzdBopLnR3aW5sZWRnZXIudjEuVHJhbnNmZXJMZWFkZXJzaGlwUmVzcG9uc2USQgoFRHJhaW4SGy50d2lubGVkZ2VyLnYxLkRyYWluUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuRHJhaW5SZXNwb25zZRJICgdTaHV0T3V0Eh0udHdpbmxlZGdlci52MS5TaHV0T3V0UmVxdWVzdBoeLnR3aW5sZWRnZXIudjEuU2h1dE91dFJlc3BvbnNlEkcKBkJhY2t1cBIcLnR3aW5sZWRnZXIudjEuQmFja3VwUmVxdWVzdBodLnR3aW5sZWRnZXIudjEuQmFja3VwUmVzcG9uc2UwAUJEQhRPcGVyYXRvclNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw");
 
 /**
  * How this node sees another.
@@ -494,6 +494,13 @@ export type GetStatusResponse = Message<"twinledger.v1.GetStatusResponse"> & {
    * @generated from field: twinledger.v1.HeldSeries private_series = 35;
    */
   privateSeries?: HeldSeries | undefined;
+
+  /**
+   * The allowance that it applies where the members have voted for none; absent if it has none.
+   *
+   * @generated from field: twinledger.v1.DefaultAllowance default_allowance = 36;
+   */
+  defaultAllowance?: DefaultAllowance | undefined;
 };
 
 /**
@@ -502,6 +509,62 @@ export type GetStatusResponse = Message<"twinledger.v1.GetStatusResponse"> & {
  */
 export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_operator_service, 5);
+
+/**
+ * A node's own daily allowance for each member, and its counts since it started.
+ *
+ * @generated from message twinledger.v1.DefaultAllowance
+ */
+export type DefaultAllowance = Message<"twinledger.v1.DefaultAllowance"> & {
+  /**
+   * The bytes that a member may add in a day of UTC.
+   *
+   * @generated from field: uint64 daily_bytes = 1;
+   */
+  dailyBytes: bigint;
+
+  /**
+   * The members that have written, ordered by name. Only for admins and auditors.
+   *
+   * @generated from field: repeated twinledger.v1.MemberUse uses = 2;
+   */
+  uses: MemberUse[];
+};
+
+/**
+ * Describes the message twinledger.v1.DefaultAllowance.
+ * Use `create(DefaultAllowanceSchema)` to create a new message.
+ */
+export const DefaultAllowanceSchema: GenMessage<DefaultAllowance> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_operator_service, 6);
+
+/**
+ * What one member has used of today's allowance.
+ *
+ * @generated from message twinledger.v1.MemberUse
+ */
+export type MemberUse = Message<"twinledger.v1.MemberUse"> & {
+  /**
+   * The member.
+   *
+   * @generated from field: string member = 1;
+   */
+  member: string;
+
+  /**
+   * The bytes of today, with the excess of earlier days.
+   *
+   * @generated from field: uint64 used_bytes = 2;
+   */
+  usedBytes: bigint;
+};
+
+/**
+ * Describes the message twinledger.v1.MemberUse.
+ * Use `create(MemberUseSchema)` to create a new message.
+ */
+export const MemberUseSchema: GenMessage<MemberUse> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_operator_service, 7);
 
 /**
  * The growth of a node's data, from readings that are five minutes apart.
@@ -551,7 +614,7 @@ export type Growth = Message<"twinledger.v1.Growth"> & {
  * Use `create(GrowthSchema)` to create a new message.
  */
 export const GrowthSchema: GenMessage<Growth> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 6);
+  messageDesc(file_twinledger_v1_operator_service, 8);
 
 /**
  * One identity's part in the growth.
@@ -579,7 +642,7 @@ export type WriterShare = Message<"twinledger.v1.WriterShare"> & {
  * Use `create(WriterShareSchema)` to create a new message.
  */
 export const WriterShareSchema: GenMessage<WriterShare> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 7);
+  messageDesc(file_twinledger_v1_operator_service, 9);
 
 /**
  * Asks for a transfer of leadership.
@@ -608,7 +671,7 @@ export type TransferLeadershipRequest = Message<"twinledger.v1.TransferLeadershi
  * Use `create(TransferLeadershipRequestSchema)` to create a new message.
  */
 export const TransferLeadershipRequestSchema: GenMessage<TransferLeadershipRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 8);
+  messageDesc(file_twinledger_v1_operator_service, 10);
 
 /**
  * The leader, and the nodes that call for another.
@@ -643,7 +706,7 @@ export type TransferLeadershipResponse = Message<"twinledger.v1.TransferLeadersh
  * Use `create(TransferLeadershipResponseSchema)` to create a new message.
  */
 export const TransferLeadershipResponseSchema: GenMessage<TransferLeadershipResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 9);
+  messageDesc(file_twinledger_v1_operator_service, 11);
 
 /**
  * Asks a node to stop accepting writes.
@@ -664,7 +727,7 @@ export type DrainRequest = Message<"twinledger.v1.DrainRequest"> & {
  * Use `create(DrainRequestSchema)` to create a new message.
  */
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 10);
+  messageDesc(file_twinledger_v1_operator_service, 12);
 
 /**
  * The progress of draining a node.
@@ -685,7 +748,7 @@ export type DrainResponse = Message<"twinledger.v1.DrainResponse"> & {
  * Use `create(DrainResponseSchema)` to create a new message.
  */
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 11);
+  messageDesc(file_twinledger_v1_operator_service, 13);
 
 /**
  * Asks a node to shut a member out.
@@ -713,7 +776,7 @@ export type ShutOutRequest = Message<"twinledger.v1.ShutOutRequest"> & {
  * Use `create(ShutOutRequestSchema)` to create a new message.
  */
 export const ShutOutRequestSchema: GenMessage<ShutOutRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 12);
+  messageDesc(file_twinledger_v1_operator_service, 14);
 
 /**
  * The members that a node shuts out.
@@ -741,7 +804,7 @@ export type ShutOutResponse = Message<"twinledger.v1.ShutOutResponse"> & {
  * Use `create(ShutOutResponseSchema)` to create a new message.
  */
 export const ShutOutResponseSchema: GenMessage<ShutOutResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 13);
+  messageDesc(file_twinledger_v1_operator_service, 15);
 
 /**
  * The private series that a node holds.
@@ -790,7 +853,7 @@ export type HeldSeries = Message<"twinledger.v1.HeldSeries"> & {
  * Use `create(HeldSeriesSchema)` to create a new message.
  */
 export const HeldSeriesSchema: GenMessage<HeldSeries> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_operator_service, 14);
+  messageDesc(file_twinledger_v1_operator_service, 16);
 
 /**
  * A node's role in consensus.
