@@ -3,7 +3,8 @@
 A connector turns what it receives into readings and puts them into an `Outbox`, which gets each
 into the ledger once. docs/connectors/own.md shows how to write one.
 
-Read in this order: ``readings`` (what is put), ``outbox`` (the public face), ``store`` (its file),
+Read in this order: ``readings`` and ``unusable`` (what is put), ``outbox`` (the public face),
+``store`` (its file), ``set_aside`` (what an operator does with what is not recorded),
 ``delivery`` (from the file to the ledger), ``backlog`` (which rows a round takes), ``turns`` (what
 is sent first), ``screening`` (what is not sent), ``history`` (what became of a stored transaction)
 and ``problems`` (each is reported once); beside them ``fitting`` and ``metrics``. ``mqtt/`` and
@@ -14,13 +15,15 @@ and ``problems`` (each is reported once); beside them ``fitting`` and ``metrics`
 from twinledger.connectors.outbox import Outbox
 from twinledger.connectors.problems import Problem, Problems
 from twinledger.connectors.readings import Answer, Kind, Reading
-from twinledger.connectors.store import (
+from twinledger.connectors.set_aside import (
     Rejection,
-    Status,
+    discard_set_aside,
     read_rejections,
-    read_status,
+    read_set_aside,
     request_retry,
 )
+from twinledger.connectors.store import Status, read_status
+from twinledger.connectors.unusable import Unusable
 
 __all__ = [
     "Answer",
@@ -31,7 +34,10 @@ __all__ = [
     "Reading",
     "Rejection",
     "Status",
+    "Unusable",
+    "discard_set_aside",
     "read_rejections",
+    "read_set_aside",
     "read_status",
     "request_retry",
 ]

@@ -53,7 +53,7 @@ _logger = logging.getLogger("twinledger.connectors.delivery")  # its released na
 
 
 class RowCourier(Courier):
-    """Sends rows. Its subclass keeps account of those that are recorded, late or set aside."""
+    """Sends rows. Its subclass keeps account of those that are recorded or set aside."""
 
     _ledger: Ledger
     """The connection of this round."""
@@ -76,10 +76,6 @@ class RowCourier(Courier):
     @abstractmethod
     async def _commit(self, plan: WritePlan, /) -> None:
         """Commits the plan for `_rows`, or raises."""
-
-    @abstractmethod
-    async def _discard(self, rows: Sequence[Row], /) -> None:
-        """Accounts for rows that will never be needed."""
 
     @abstractmethod
     async def _set_aside(self, rows: Sequence[Row], error: LedgerError, /) -> None:
@@ -133,7 +129,7 @@ class RowCourier(Courier):
         return await super()._after_rejection(load, rejection)
 
     async def _screen(self, load: Load) -> Load:
-        """Sets aside values that may be private, and discards late ones.
+        """Sets aside values that may be private, and late ones.
 
         The ledger would reject them too, but in a block, for every member to read.
         """
@@ -195,11 +191,10 @@ class RowCourier(Courier):
             self._turns.note_rejected(own[0], is_by_rule=by_rule)
 
     async def _note_late(self, late: Sequence[tuple[Change, str]]) -> None:
-        rows = [change.source for change, _ in late]
-        await self._discard(rows)
-        for subject, own in by_subject(rows).items():
-            detail = f"the latest is of {Timestamp(own[-1].time_us).isoformat()}"
-            self._problems.report(subject, LedgerError(Code.READING_LATE, detail), len(own))
+        if not (rows := [change.source for change, _ in late]):
+            return
+        detail = f"the latest is of {Timestamp(max(row.time_us for row in rows)).isoformat()}"
+        await self._set_aside(rows, LedgerError(Code.READING_LATE, detail))
 
     async def _reject_unlisted(self, rows: Sequence[Row]) -> None:
         """Pauses nothing: that would only keep an inventor's readings in the queue."""

@@ -36,7 +36,6 @@ from twinledger.ledger.errors import Code, LedgerError
 _HELD: Final = "private readings"
 _HELD_SECONDS: Final = 0.5
 _QUOTING_VALUES: Final = (Code.BAD_VALUE, Code.NOT_FINITE, Code.SAMPLE_TOO_LARGE)
-_REJECTED: Final = "rejected readings"
 
 
 class Delivery(RowCourier):
@@ -86,7 +85,6 @@ class Delivery(RowCourier):
         self._height = self._height or (await ledger.head()).header.height
         if await self._on_disk(self._store.requeue):
             self._writer.planner.models.forget()
-            self._problems.resolve(_REJECTED)
             self.end_pauses()
             self._private = None
         await self._private_rows().sweep(self._telling_marks)
@@ -180,9 +178,6 @@ class Delivery(RowCourier):
     async def _commit(self, plan: WritePlan) -> None:
         await self._settle(commit(self._writer, plan, self, self._submit))
 
-    async def _discard(self, rows: Sequence[Row]) -> None:
-        await self._on_disk(self._store.discard, rows)
-
     async def begin(self, transaction: SignedTransaction) -> None:
         """See `Journal`."""
         await self._on_disk(self._store.begin, Pending(transaction, self._height, self._rows))
@@ -215,9 +210,6 @@ class Delivery(RowCourier):
     async def _set_aside(self, rows: Sequence[Row], error: LedgerError) -> None:
         if error.code in _QUOTING_VALUES and any(map(self._store.private.privacy_of, rows)):
             error = LedgerError(error.code)
-        discarded = self._store.status.discarded
         await self._on_disk(self._store.reject, rows, error)
         for subject, of_subject in by_subject(rows).items():
             self._problems.report(subject, error, len(of_subject))
-        if count := self._store.status.discarded - discarded:
-            self._problems.report(_REJECTED, LedgerError(Code.READINGS_DISCARDED), count)

@@ -23,13 +23,15 @@ _GAUGES: Final = {
     "waiting": "Readings on disk that are not on the ledger yet.",
     "waiting_bytes": "The size of the waiting readings.",
     "max_bytes": "The size at which the connector takes no more.",
-    "rejected": "Readings that are set aside, and can be retried.",
+    "rejected": "Readings that are set aside.",
+    "unusable": "Messages that are set aside, because the connector could not read them.",
+    "rejected_bytes": "The size of all that is set aside.",
 }
 _COUNTERS: Final = {
     "accepted": "Readings that were stored.",
     "recorded": "Readings that reached the ledger.",
     "repeats": "Readings that were dropped because they came twice.",
-    "discarded": "Late readings, and rejected ones that are no longer kept.",
+    "discarded": "Readings that were erased, have expired, or were discarded on purpose.",
 }
 
 

@@ -1,7 +1,8 @@
 """`Outbox` keeps a connector's readings on disk until each is on the ledger once.
 
 Three tasks share one thread for the file: one stores what callers put, one sends, and one saves
-the open problems for other processes to read. Stopping them at any point is as safe as a crash.
+the open problems for other processes and does what those request. Stopping them at any point is as
+safe as a crash.
 """
 
 import asyncio
@@ -28,10 +29,14 @@ from twinledger.connectors.delivery import Delivery
 from twinledger.connectors.private_table import Series
 from twinledger.connectors.problems import Problem, Problems, log_problem
 from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row, privacy_of
-from twinledger.connectors.store import Status, Store, request_retry
+from twinledger.connectors.set_aside import request_retry
+from twinledger.connectors.store import Items, Status, Store
+from twinledger.connectors.unusable import Unusable
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
+from twinledger.ledger.escapes import path_name
+from twinledger.proofs.wording.phrases import plural
 
 MARKS_MAX: Final = 200_000
 _MARK_KEY_LENGTH_MAX: Final = 1000
@@ -48,6 +53,7 @@ _BEHIND_SECONDS: Final = 60.0
 """How long it may send without a break before that is a problem, unless it collects for longer."""
 _OUTBOX: Final = "the outbox"
 _BACKLOG: Final = "the backlog"
+_HOW_TO_STAY_PRIVATE: Final = "Name the readers again, or set public = true."
 _HOW_TO_KEEP_UP: Final = (
     "If the number does not fall, raise max_age_seconds or send fewer readings. They wait in the"
     " outbox, and at their source once it is full."
@@ -55,10 +61,13 @@ _HOW_TO_KEEP_UP: Final = (
 
 
 class _Put(NamedTuple):
-    rows: list[Row]
+    items: Items
     marks: dict[str, bytes | None]
     stored: "asyncio.Future[None]"
-    readers: list[Privacy | None]
+
+
+def _unchanged(message: Unusable) -> list[Unusable]:
+    return [message]
 
 
 class Outbox:
@@ -80,6 +89,7 @@ class Outbox:
         inherit_from: str = "",
         addresses: str | Sequence[str] = (),
         max_bytes: int = 2**30,
+        max_rejected_bytes: int = 64 * 2**20,
         max_age_seconds: float = 1.0,
         one_by_one: bool = False,
         public: bool = False,
@@ -88,6 +98,7 @@ class Outbox:
         copies: int = 0,
         ignore_rules: bool = False,
         on_problem: Callable[[Problem], object] = log_problem,
+        reread: Callable[[Unusable], Iterable[Reading | Unusable]] = _unchanged,
     ) -> None:
         """Prepares an outbox; entering it opens the file.
 
@@ -99,6 +110,7 @@ class Outbox:
                 over. It then signs the readings that wait there.
             addresses: The nodes to try first, as for `connect`.
             max_bytes: The size of waiting readings from which `put` waits.
+            max_rejected_bytes: The size of what is set aside from which `put` waits.
             max_age_seconds: How long readings are collected for one transaction.
             one_by_one: Send each sample of a series in a transaction of its own, so that rules of
                 the first edition see them all. That is much slower.
@@ -110,8 +122,12 @@ class Outbox:
             copies: As in `Twins.record`.
             ignore_rules: As in `Twins.record`.
             on_problem: Called when a problem begins and when it ends. By default it is logged.
+            reread: Called at a retry for each unusable message. It returns the readings that the
+                message has yet to give, and an `Unusable` if the message must stay. It may raise
+                `LedgerError` instead. By default every message stays.
         """
-        _check_limits(max_bytes, max_age_seconds, copies)
+        _check_limits(min(max_bytes, max_rejected_bytes), max_age_seconds, copies)
+        self._max_rejected_bytes, self._reread = max_rejected_bytes, reread
         self._privacy = privacy if (privacy := Privacy.of(readers, keep)).is_asked else None
         self._copies, self._ignores_rules = copies, ignore_rules
         self.problems: Problems = Problems(on_problem)
@@ -199,7 +215,7 @@ class Outbox:
 
     async def put(
         self,
-        readings: Iterable[Reading | Answer] = (),
+        readings: Iterable[Reading | Answer | Unusable] = (),
         marks: Mapping[str, Value] | None = None,
     ) -> None:
         """Returns once the readings and the marks are on disk, all or none; waits while it is full.
@@ -208,7 +224,7 @@ class Outbox:
         the call is cancelled or the process dies, the readings may be stored: put them again.
 
         Args:
-            readings: Readings, and answers to commands.
+            readings: Readings, answers to commands, and messages that are to be set aside.
             marks: Values for `mark` to return, such as a position in the source. None deletes one.
 
         Raises:
@@ -216,18 +232,28 @@ class Outbox:
                 error that has stopped the outbox.
         """
         self._require_running()
-        if isinstance(readings, Reading | Answer):
+        if isinstance(readings, Reading | Answer | Unusable):
             raise LedgerError(Code.BAD_REQUEST, "put takes a list; for one, write put([reading])")
         encoded = {key: _encoded_mark(key, value) for key, value in (marks or {}).items()}
         new = sum(value is not None and key not in self._marks for key, value in encoded.items())
         if new and len(self._marks) + new > MARKS_MAX:
             raise LedgerError(Code.BAD_REQUEST, f"an outbox keeps at most {MARKS_MAX:,} marks")
-        items = [*readings]
-        readers = [privacy_of(each, self._privacy) for each in items]
-        stored = asyncio.get_running_loop().create_future()
-        self._puts.append(_Put([each.row() for each in items], encoded, stored, readers))
+        items, stored = self._items_of(readings), asyncio.get_running_loop().create_future()
+        self._puts.append(_Put(items, encoded, stored))
         self._wake_writer.set()
         await stored
+
+    def _items_of(self, given: Iterable[Reading | Answer | Unusable]) -> Items:
+        rows, readers, messages = list[Row](), list[Privacy | None](), list[Unusable]()
+        for each in given:
+            if not isinstance(each, Unusable):
+                readers.append(privacy_of(each, self._privacy))
+                rows.append(each.row())
+            elif self._privacy:
+                messages.append(replace(each, public=()))
+            else:
+                messages.append(each)
+        return Items(rows, readers, messages)
 
     def mark(self, key: str) -> PropertyValue:
         """Returns the value of a mark that is on disk; None if there is none."""
@@ -256,11 +282,34 @@ class Outbox:
             await progress.wait()
 
     async def retry(self, *, uncertain: bool = False) -> int:
-        """Queues the rejected readings again, and returns their number; see `request_retry`."""
+        """Tries again what is set aside; returns the number of readings. See `request_retry`."""
         self._require_running()
         count = await self._on_disk(lambda: request_retry(self._path, uncertain=uncertain))
+        await self._read_messages_again()
         self._hurry(await self._on_disk(self._store.last_id))
         return count
+
+    async def _read_messages_again(self) -> None:
+        while messages := await self._on_disk(self._store.due_messages):
+            results = {number: self._items_again(each) for number, each in messages.items()}
+            await self._on_disk(self._store.replace_messages, results)
+            self._note_arrival()
+
+    def _items_again(self, message: Unusable) -> Items:
+        """A message gives no reading in public that it would have given in private."""
+        try:
+            items = self._items_of(self._reread(message))
+        except LedgerError as error:
+            return Items(unusable=[replace(message, error=error)])
+        if message.public is None or self._is_public:
+            return items
+        for row, privacy in zip(items.rows, items.readers, strict=True):
+            if privacy is None and path_name(row.name) not in message.public:
+                detail = f"it had readers when it was set aside, and {row.name} would be public"
+                refusal = LedgerError(Code.CONFIG_INVALID, detail, next_step=_HOW_TO_STAY_PRIVATE)
+                self.problems.report(message.source, refusal)
+                return Items(unusable=[replace(message, error=refusal)])
+        return items
 
     def _require_running(self) -> None:
         if self._stopped is not None:
@@ -282,35 +331,51 @@ class Outbox:
         """Stores the calls that wait, many in one commit."""
         while True:
             self._wake_writer.clear()
-            room = self._max_bytes - self._store.status.waiting_bytes
+            status = self._store.status
+            room = self._max_bytes - status.waiting_bytes
+            room_aside = self._max_rejected_bytes - status.rejected_bytes
             if room > self._max_bytes // 2:
                 self.problems.resolve(_OUTBOX, Code.OUTBOX_FULL)
-            if puts := self._next_puts(room):
+            if room_aside > 0:
+                self.problems.resolve(_OUTBOX, Code.SET_ASIDE_FULL)
+            if puts := self._next_puts(room, room_aside):
                 await self._store_puts(puts)
                 continue
-            if self._puts:
-                detail = f"{self._store.status.waiting:,} readings wait"
+            if self._puts and room_aside <= 0:
+                counts = plural(status.rejected, "reading"), plural(status.unusable, "message")
+                detail = f"it keeps {' and '.join(counts)}"
+                self.problems.report(_OUTBOX, LedgerError(Code.SET_ASIDE_FULL, detail))
+            elif self._puts:
+                detail = f"{status.waiting:,} readings wait"
                 self.problems.report(_OUTBOX, LedgerError(Code.OUTBOX_FULL, detail))
                 self._hurry(await self._on_disk(self._store.last_id))
             await self._wake_writer.wait()
 
-    def _next_puts(self, room: int) -> list[_Put]:
-        """Returns the first calls in line. The last of them may take more than the room."""
+    def _next_puts(self, room: int, room_aside: int) -> list[_Put]:
+        """Returns the first calls in line. The last of them may take more than the room.
+
+        Any reading may be rejected, so none is taken while nothing more can be set aside.
+        """
         self._puts = deque(each for each in self._puts if not each.stored.done())
         puts, count = [], 0
         for each in self._puts:
-            if (each.rows and room <= 0) or count >= _COMMIT_ROWS_MAX:
+            rows, _, messages = each.items
+            is_full = room <= 0 or room_aside <= 0
+            if ((rows or messages) and is_full) or count >= _COMMIT_ROWS_MAX:
                 break
             puts.append(each)
-            room, count = room - sum(row.size for row in each.rows), count + len(each.rows)
+            room -= sum(row.size for row in rows)
+            room_aside -= sum(message.size for message in messages)
+            count += len(rows) + len(messages)
         return puts
 
     async def _store_puts(self, puts: list[_Put]) -> None:
         marks = {key: value for each in puts for key, value in each.marks.items()}
-        rows = [row for each in puts for row in each.rows]
-        readers = [it for each in puts for it in each.readers]
+        rows = [row for each in puts for row in each.items.rows]
+        readers = [it for each in puts for it in each.items.readers]
+        messages = [it for each in puts for it in each.items.unusable]
         try:
-            await self._on_disk(self._store.add, rows, marks, readers)
+            await self._on_disk(self._store.add, rows, marks, readers, messages)
         except LedgerError as error:
             await self._pause_after(error)
             return
@@ -323,6 +388,9 @@ class Outbox:
         for each in puts:
             if not each.stored.done():
                 each.stored.set_result(None)
+        self._note_arrival()
+
+    def _note_arrival(self) -> None:
         self._due_at = min(self._due_at, time.monotonic() + self._max_age_seconds)
         self._wake_sender.set()
 
@@ -370,11 +438,21 @@ class Outbox:
     async def _note(self) -> None:
         while True:
             await asyncio.sleep(_TICK_SECONDS)
-            if (problems := self.problems.open) != self._store.status.problems:
-                try:
+            try:
+                await self._follow_requests()
+                if (problems := self.problems.open) != self._store.status.problems:
                     await self._on_disk(self._store.note, problems)
-                except LedgerError as error:
-                    await self._pause_after(error)
+            except LedgerError as error:
+                await self._pause_after(error)
+
+    async def _follow_requests(self) -> None:
+        """Takes up a retry of messages, or a discarding, by another process."""
+        rejected_bytes = self._store.status.rejected_bytes
+        if rejected_bytes:
+            await self._read_messages_again()
+            await self._on_disk(self._store.refresh)
+        if self._store.status.rejected_bytes < rejected_bytes:
+            self._wake_writer.set()
 
     async def _pause_after(self, error: LedgerError) -> None:
         """Reports a failure that may pass, and waits. A damaged file stops the outbox."""
@@ -409,7 +487,7 @@ class Outbox:
 
 def _check_limits(max_bytes: int, max_age_seconds: float, copies: int) -> None:
     if not (max_bytes > 0 and max_age_seconds >= 0):
-        detail = "max_bytes must be positive, and max_age_seconds must not be negative"
+        detail = "the sizes must be positive, and max_age_seconds must not be negative"
         raise LedgerError(Code.BAD_REQUEST, detail)
     if copies not in range(READERS_MAX + 1):
         raise LedgerError(Code.BAD_REQUEST, f"copies is at most {READERS_MAX}")

@@ -49,7 +49,7 @@ class PrivateRows:
         self._on_disk, self._problems = on_disk, problems
         self._terms = KnownTerms(writer.session, None)
         self._sweep_at = 0.0
-        self._has_destroyed = False
+        self._has_destroyed = self._has_message_traces = False
         self.courier: Callable[[Privacy], PrivateCourier] = lru_cache(_COURIERS_MAX)(
             lambda privacy: PrivateCourier(writer, privacy._replace(copies=copies), None)
         )
@@ -97,14 +97,16 @@ class PrivateRows:
         if time.monotonic() < self._sweep_at:
             return
         store = self._store
-        if (store.status.rejected or store.private.series) and await has_private_series(
-            self._session
-        ):
+        may_have_private = store.status.rejected_bytes or store.private.series
+        if may_have_private and await has_private_series(self._session):
             await self._learn(await self._on_disk(store.rejected_series))
             if series := await self._on_disk(store.private_series):
                 await self._terms.refresh(by_twin(series))
             gone = gone_periods(self._terms, series)
-            if new := {key: it for key, it in gone.items() if store.private.erased.get(key) != it}:
+            new = {key: it for key, it in gone.items() if store.private.erased.get(key) != it}
+            if new or (gone and store.status.unusable):
+                await self._erase_messages(gone)
+            if new or self._has_message_traces:
                 await self._erase(new, marks(gone))
             elif (gone or self._has_destroyed) and (telling := marks(gone)):
                 await self._destroy_marks(telling)
@@ -120,6 +122,14 @@ class PrivateRows:
         except LedgerError as error:  # the next sweep tries again
             self._problems.report(_ERASED, error)
 
+    async def _erase_messages(self, gone: Mapping[Series, list[range]]) -> None:
+        try:
+            if count := await self._on_disk(self._store.erase_messages, gone):
+                self._has_message_traces = True
+                self._report(count, "unusable messages that may have had such readings")
+        except LedgerError as error:  # the next sweep tries again
+            self._problems.report(_ERASED, error)
+
     async def _erase(self, gone: Mapping[Series, list[range]], marks: Mapping[str, bytes]) -> None:
         for twin_id, name in gone:
             self._problems.resolve(Row(Kind.SAMPLE, twin_id, name, 0, b"").subject)
@@ -131,6 +141,7 @@ class PrivateRows:
             self._problems.report(_ERASED, error)
         else:
             self._store.private.erased.update(gone)
+            self._has_message_traces = False
 
     def _report(self, count: int, detail: str) -> None:
         error = LedgerError(Code.SERIES_ERASED, detail, next_step=_ERASED_STEP)

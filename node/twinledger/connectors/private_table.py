@@ -1,8 +1,4 @@
-"""The part of an outbox's file that says which readings are private, and for whom.
-
-A file gets it with its first private reading. That raises its version, so a release that would send
-such a reading in public cannot open it.
-"""
+"""The part of an outbox's file that says which readings are private, and for whom."""
 
 import json
 import sqlite3
@@ -57,7 +53,6 @@ class PrivateTable:
 
     def load(self) -> None:
         """Reads the table."""
-        self._database.execute("PRAGMA secure_delete = ON")
         self.series = {
             (twin, name): _Entry(number, [_span(*each) for each in json.loads(spans)])
             for number, twin, name, spans in self._database.execute("SELECT * FROM private")
@@ -114,12 +109,13 @@ class PrivateTable:
         """Forgets the series of which the file has nothing, since a publisher can invent any."""
         query = """SELECT twin, name FROM private
             WHERE id NOT IN (SELECT series FROM seen WHERE series NOT NULL)
-            EXCEPT SELECT twin, name FROM queue EXCEPT SELECT twin, name FROM rejected"""
+            EXCEPT SELECT twin, name FROM queue EXCEPT SELECT twin, name FROM rejected
+            EXCEPT SELECT twin, name FROM unusable_series"""
         for series in self._database.execute(query).fetchall():
             self.erased.pop(series, None)
-            self._database.execute(
-                "DELETE FROM private WHERE id = ?", (self.series.pop(series).id,)
-            )
+            number = self.series.pop(series).id
+            self._database.execute("DELETE FROM private WHERE id = ?", (number,))
+            self._database.execute("DELETE FROM applied_erasures WHERE series = ?", (number,))
 
 
 def _span(after_id: int, readers: list[str], keep_days: int | None) -> tuple[int, Privacy]:

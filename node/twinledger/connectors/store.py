@@ -2,7 +2,7 @@
 
 A row is in `queue` until its outcome is known. It then leaves, perhaps for `rejected`, in the same
 step that removes its transaction from `pending`. So after a crash a row is either in the pending
-transaction, or in none that can take effect.
+transaction, or in none that can take effect. Nothing leaves `rejected` to make room.
 """
 
 import json
@@ -10,22 +10,18 @@ import os
 import sqlite3
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 from urllib.parse import quote
 
 from twinledger.client import PropertyValue, SignedTransaction
 from twinledger.client.internal.writing import Privacy
-from twinledger.connectors.private_table import (
-    IS_GONE,
-    MIGRATION,
-    STAYS_PRIVATE,
-    PrivateTable,
-    Series,
-)
+from twinledger.connectors import private_table, unusable
+from twinledger.connectors.private_table import IS_GONE, STAYS_PRIVATE, PrivateTable, Series
 from twinledger.connectors.problems import Problem
 from twinledger.connectors.readings import Kind, Row
+from twinledger.connectors.unusable import Unusable, UnusableTable, code_named, reason_of
 from twinledger.files import durable, paths, platform
 from twinledger.files.migration import Format
 from twinledger.ledger.canonical import decode
@@ -34,25 +30,23 @@ from twinledger.ledger.untrusted import printable
 
 SEEN_MAX: Final = 500_000
 """How many of the latest readings are remembered, to recognise their repeats."""
-REJECTED_MAX: Final = 100_000
-REJECTED_BYTES_MAX: Final = 64 * 2**20
-"""The most that is kept of rejected readings. The oldest are discarded, and counted; first those
-without a twin, since a publisher can invent any number of them."""
-_DETAIL_LENGTH_MAX: Final = 300
-FORMAT: Final = Format[sqlite3.Connection](oldest=1, migrations=(MIGRATION,))
+FORMAT: Final = Format[sqlite3.Connection](
+    oldest=1, migrations=(private_table.MIGRATION, unusable.MIGRATION)
+)
 """Add a migration with every change of the tables. It must not commit, as `executescript` does."""
 _APPLICATION_ID: Final = int.from_bytes(b"TLO0")
 """A file's application id is this plus its version: release 1.0.0 looks at nothing else."""
 _VERSION_MAX: Final = 0xFF - ord("0")
 
-_ROW: Final = "kind, twin, name, time_us, value, id, unit"
+ROW: Final = "kind, twin, name, time_us, value, id, unit"
 _COLUMNS: Final = (
     "kind TEXT, twin TEXT, name TEXT, time_us INTEGER, value BLOB, unit TEXT, size INTEGER"
 )
 _SUBJECT: Final = "kind || ' ' || name || ' of ' || twin"
-_HAS_TWIN: Final = "code NOT IN ('TWIN_NOT_FOUND', 'PROPERTY_UNSEEN')"
-_RETRIED: Final = "NOT (kind = 'answer' AND code IN ('TWIN_NOT_FOUND', 'COMMAND_NOT_FOUND'))"
-"""An answer that came before its request must not answer it later."""
+RETRIED: Final = """code != 'READING_LATE'
+    AND NOT (kind = 'answer' AND code IN ('TWIN_NOT_FOUND', 'COMMAND_NOT_FOUND'))"""
+"""The rejected rows that a retry sends. It must not put an older value over a newer one, and an
+answer that came before its request must not answer it later."""
 _SCHEMA: Final = f"""
 BEGIN;
 CREATE TABLE state (
@@ -65,16 +59,18 @@ CREATE TABLE queue (id INTEGER PRIMARY KEY AUTOINCREMENT, {_COLUMNS});
 CREATE INDEX queue_subjects ON queue ({_SUBJECT});
 CREATE TABLE rejected (id INTEGER PRIMARY KEY, {_COLUMNS}, code TEXT, detail TEXT);
 CREATE INDEX rejected_properties ON rejected (twin, name) WHERE kind = 'property';
-CREATE INDEX rejected_worth ON rejected ({_HAS_TWIN});
+CREATE INDEX rejected_worth ON rejected (code NOT IN ('TWIN_NOT_FOUND', 'PROPERTY_UNSEEN'));
 CREATE TABLE pending (id BLOB, raw BLOB, expires_at_us INTEGER, height INTEGER, row_ids TEXT);
 CREATE TABLE seen (id INTEGER PRIMARY KEY, digest BLOB UNIQUE);
 CREATE TABLE marks (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID;
 """
+"""The tables of version 1. A new file gets the migrations too."""
 _AMONG: Final = "IN (SELECT value FROM json_each(?))"
 _ID_MAX: Final = 2**63 - 1
 _SERIES_KEPT: Final = 10_000
-_RETRY_REJECTED: Final = 1
-_RETRY_UNCERTAIN: Final = 2
+_REREAD_BYTES_MAX: Final = 2**18
+RETRY_REJECTED: Final = 1
+RETRY_UNCERTAIN: Final = 2
 
 # ruff: noqa: S608 - statements are composed only of this module's constants
 
@@ -92,10 +88,12 @@ class Status:
         accepted: Readings that were put, without repeats.
         recorded: Readings on the ledger.
         repeats: Readings that were dropped because the outbox had had them.
-        rejected: Readings that are set aside, and can be retried.
-        discarded: Readings that are gone: the table of rejected ones was full, a property has a
-            newer value, or a private series was erased or has expired.
+        rejected: Readings that are set aside.
+        discarded: Readings that are gone: somebody has discarded them, or a private series was
+            erased or has expired.
         problems: The open problems.
+        unusable: Messages that are set aside, because the connector could not read them.
+        rejected_bytes: The size of the readings and messages that are set aside.
     """
 
     waiting: int
@@ -107,29 +105,16 @@ class Status:
     rejected: int
     discarded: int
     problems: tuple[Problem, ...]
+    unusable: int = 0
+    rejected_bytes: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class Rejection:
-    """The rejected readings of one series, property or command that have the same code.
+class Items(NamedTuple):
+    """Rows, each with its readers, and messages that are unusable."""
 
-    Attributes:
-        kind: What they are.
-        twin: The twin's id.
-        name: The series, property or command.
-        count: How many there are.
-        time_us: The time of the latest one; for an answer, the request's number.
-        value: Its value.
-        error: Why it was rejected.
-    """
-
-    kind: Kind
-    twin: str
-    name: str
-    count: int
-    time_us: int
-    value: PropertyValue
-    error: LedgerError
+    rows: Sequence[Row] = ()
+    readers: Sequence[Privacy | None] = ()
+    unusable: Sequence[Unusable] = ()
 
 
 class OnDisk(Protocol):
@@ -172,6 +157,7 @@ def _connect(path: Path) -> sqlite3.Connection:
     name = quote(os.fsencode(path.absolute()), safe="")
     database = sqlite3.connect(f"file:{name}?mode=rw", uri=True, isolation_level=None)
     database.execute("PRAGMA fullfsync = ON")  # else macOS leaves a commit in the drive's cache
+    database.execute("PRAGMA secure_delete = ON")
     return database
 
 
@@ -190,15 +176,13 @@ def _write_version(database: sqlite3.Connection, version: int) -> None:
 
 
 def _status(database: sqlite3.Connection) -> Status:
-    counts = "waiting, waiting_bytes, max_bytes, accepted, recorded, repeats, rejected, discarded"
-    state = database.execute(f"SELECT {counts}, problems FROM state").fetchone()
-    problems = [Problem(**each | {"code": _code(each["code"])}) for each in json.loads(state[-1])]
-    fields: list[Any] = [*state[:-1], tuple(problems)]
-    return Status(*fields)
-
-
-def _code(name: str) -> Code:
-    return Code.__members__.get(name, Code.INTERNAL)  # another release may have written it
+    cursor = database.execute("SELECT * FROM state")
+    columns = (each[0] for each in cursor.description)
+    state = dict(zip(columns, cursor.fetchone(), strict=True))
+    stored = json.loads(state["problems"])
+    state["problems"] = tuple(Problem(**it | {"code": code_named(it["code"])}) for it in stored)
+    state["rejected_bytes"] += state.get("unusable_bytes", 0)  # versions 1 and 2 have no messages
+    return Status(**{each.name: state[each.name] for each in fields(Status) if each.name in state})
 
 
 def _ids(rows: Sequence[Row]) -> str:
@@ -235,7 +219,7 @@ class Store:
                 _protect_log(path.resolve())
             self._database = stack.enter_context(closing(_connect(path)))
             self.private: PrivateTable = PrivateTable(self._database)
-            self._is_migrated, self._series_max = False, _SERIES_KEPT
+            self._unusable, self._series_max = UnusableTable(self._database), _SERIES_KEPT
             self._prepare(chain_id, identity, inherit_from)
             with self._step() as execute:
                 execute(
@@ -251,7 +235,9 @@ class Store:
             execute("PRAGMA journal_mode = WAL")
             self._database.executescript(_SCHEMA)
             execute("INSERT INTO state (chain_id, identity) VALUES (?, ?)", (chain_id, identity))
-            _write_version(self._database, FORMAT.oldest)
+            for each in FORMAT.migrations:
+                each.run(self._database, lambda _done, _total: None)
+            _write_version(self._database, FORMAT.version)
             execute("COMMIT")
         version = _read_version(self._database, self._path)
         execute("PRAGMA cache_size = -32000")  # in KiB: the index of `seen` is read at random
@@ -259,17 +245,8 @@ class Store:
         if its_chain_id != chain_id or its_identity not in (identity, inherit_from):
             owner = f"{printable(its_identity)} on chain {its_chain_id.hex()}"
             raise LedgerError(Code.OUTBOX_FOREIGN, f"{self._path} is that of {owner}")
-        if version > FORMAT.oldest or not FORMAT.is_usable(version):
-            self._migrate()
-
-    def _migrate(self) -> None:
-        """Is put off while it can be, so that an earlier release can still open the file."""
-        if not self._is_migrated:
-            with _typed_errors(self._path):
-                version = _read_version(self._database, self._path)
-                FORMAT.migrate(f"the outbox {self._path}", version, self._migration)
-                self.private.load()
-            self._is_migrated = True
+        FORMAT.migrate(f"the outbox {self._path}", version, self._migration)
+        self.private.load()
 
     @contextmanager
     def _migration(self, version: int) -> Iterator[sqlite3.Connection]:
@@ -287,8 +264,7 @@ class Store:
                     yield self._database.execute
                     status = _status(self._database)
             except BaseException:
-                if self._is_migrated:
-                    self.private.load()
+                self.private.load()
                 raise
             self.status: Status = status
 
@@ -306,27 +282,47 @@ class Store:
         rows: Sequence[Row],
         marks: Mapping[str, bytes | None],
         readers: Sequence[Privacy | None] = (),
+        unusable: Iterable[Unusable] = (),
     ) -> None:
-        """Queues the rows that are no repeats, each with its `readers`; sets or deletes marks."""
-        if any(readers):
-            self._migrate()
+        """Queues rows, each with its `readers`; keeps unusable messages; sets or deletes marks."""
         with self._step() as execute:
-            remember = "INSERT OR IGNORE INTO seen (digest) VALUES (?)"
-            kept = [at for at, row in enumerate(rows) if execute(remember, (row.digest,)).rowcount]
-            new = [(*row[:5], row.unit, row.size) for row in map(rows.__getitem__, kept)]
-            self._database.executemany("INSERT INTO queue VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", new)
-            if self._is_migrated:
-                self._note_readers([(rows[at], readers[at] if readers else None) for at in kept])
-            execute("DELETE FROM seen WHERE id <= (SELECT max(id) FROM seen) - ?", (SEEN_MAX,))
-            size, count = sum(each[-1] for each in new), len(new)
-            self._count(
-                accepted=count, waiting=count, waiting_bytes=size, repeats=len(rows) - count
-            )
+            self._enqueue(rows, readers)
+            for message in unusable:
+                self._unusable.add(message)
             for key, value in marks.items():
                 if value is None:
                     execute("DELETE FROM marks WHERE key = ?", (key,))
                 else:
                     execute("INSERT OR REPLACE INTO marks VALUES (?, ?)", (key, value))
+
+    def _enqueue(self, rows: Sequence[Row], readers: Sequence[Privacy | None]) -> None:
+        """Queues the rows that are no repeats."""
+        execute, remember = self._database.execute, "INSERT OR IGNORE INTO seen (digest) VALUES (?)"
+        kept = [at for at, row in enumerate(rows) if execute(remember, (row.digest,)).rowcount]
+        new = [(*row[:5], row.unit, row.size) for row in map(rows.__getitem__, kept)]
+        self._database.executemany("INSERT INTO queue VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)", new)
+        if self.private.series or any(readers):
+            self._note_readers([(rows[at], readers[at] if readers else None) for at in kept])
+        execute("DELETE FROM seen WHERE id <= (SELECT max(id) FROM seen) - ?", (SEEN_MAX,))
+        size, count = sum(each[-1] for each in new), len(new)
+        self._count(accepted=count, waiting=count, waiting_bytes=size, repeats=len(rows) - count)
+
+    def due_messages(self) -> dict[int, Unusable]:
+        """Returns some of the unusable messages for which a retry was requested, by number."""
+        with _typed_errors(self._path):
+            return self._unusable.due(_REREAD_BYTES_MAX)
+
+    def replace_messages(self, results: Mapping[int, Items]) -> None:
+        """Queues the rows that messages have given, and forgets those that have nothing left."""
+        with self._step():
+            for number, items in results.items():
+                if self._unusable.settle(number, next(iter(items.unusable), None)) and items.rows:
+                    self._enqueue(items.rows, items.readers)
+
+    def refresh(self) -> None:
+        """Updates `status`, since another process may have discarded what was set aside."""
+        with _typed_errors(self._path):
+            self.status = _status(self._database)
 
     def _note_readers(self, newest: Sequence[tuple[Row, Privacy | None]]) -> None:
         known, first, private = self.private.series, [], []
@@ -342,12 +338,11 @@ class Store:
         """Lets an erasure find the digests of rows that were stored before they were private."""
         subjects = json.dumps([Row(Kind.SAMPLE, *each, 0, b"").subject for each in series])
         for table in ("queue", "rejected") if series else ():
-            query = f"SELECT {_ROW} FROM {table} WHERE {_SUBJECT} {_AMONG}"
+            query = f"SELECT {ROW} FROM {table} WHERE {_SUBJECT} {_AMONG}"
             self.private.note_seen(map(Row._make, self._database.execute(query, (subjects,))))
 
     def make_private(self, series: Collection[Series]) -> None:
         """Notes that the ledger has these series as private."""
-        self._migrate()
         with self._step():
             for each in (it for it in series if it not in self.private.series):
                 self.private.note(each, STAYS_PRIVATE, 0)
@@ -362,8 +357,9 @@ class Store:
         return [*self.private.series]
 
     def rejected_series(self) -> list[Series]:
-        """Returns the series that have rows set aside."""
-        query = "SELECT DISTINCT twin, name FROM rejected WHERE kind = 'sample'"
+        """Returns the series that have rows set aside, or may have samples in a message."""
+        query = """SELECT twin, name FROM rejected WHERE kind = 'sample'
+            UNION SELECT twin, name FROM unusable_series"""
         with _typed_errors(self._path):
             return self._database.execute(query).fetchall()
 
@@ -390,6 +386,14 @@ class Store:
             self._database.execute("VACUUM")
         self._empty_log()
         return count
+
+    def erase_messages(self, gone: Mapping[Series, Iterable[range]]) -> int:
+        """Deletes the unusable messages that may hold a sample of some periods; returns how many.
+
+        Only `erase` makes sure that they leave no trace.
+        """
+        with self._step():
+            return self._unusable.erase(gone, {each: self.private.series[each].id for each in gone})
 
     def destroy_marks(self, marks: Mapping[str, bytes]) -> bool:
         """Overwrites the marks that still have these values; returns whether there were any."""
@@ -442,7 +446,7 @@ class Store:
 
     def following(self, last_ids: Mapping[str, int]) -> list[Row]:
         """Returns the row that comes after an id, for each subject that has one."""
-        query = f"SELECT {_ROW} FROM queue WHERE {_SUBJECT} = ? AND id > ? ORDER BY id LIMIT 1"
+        query = f"SELECT {ROW} FROM queue WHERE {_SUBJECT} = ? AND id > ? ORDER BY id LIMIT 1"
         with _typed_errors(self._path):
             rows = (self._database.execute(query, each).fetchall() for each in last_ids.items())
             return [Row._make(row) for each in rows for row in each]
@@ -450,7 +454,7 @@ class Store:
     def _first(
         self, condition: str, value: str | int, last_id: int, count_max: int, bytes_max: int
     ) -> list[Row]:
-        query = f"SELECT {_ROW} FROM queue WHERE {condition} AND id <= ? ORDER BY id LIMIT ?"
+        query = f"SELECT {ROW} FROM queue WHERE {condition} AND id <= ? ORDER BY id LIMIT ?"
         rows = []
         with _typed_errors(self._path), closing(self._database.cursor()) as cursor:
             for row in map(Row._make, cursor.execute(query, (value, last_id, count_max))):
@@ -476,7 +480,7 @@ class Store:
         with _typed_errors(self._path):
             execute = self._database.execute
             for *signed, height, ids in execute("SELECT * FROM pending").fetchall():
-                rows = execute(f"SELECT {_ROW} FROM queue WHERE id {_AMONG} ORDER BY id", (ids,))
+                rows = execute(f"SELECT {ROW} FROM queue WHERE id {_AMONG} ORDER BY id", (ids,))
                 return Pending(SignedTransaction(*signed), height, [*map(Row._make, rows)])
         return None
 
@@ -499,30 +503,22 @@ class Store:
             self._count(recorded=len(rows))
             # A retry must not put an older value over a newer one.
             latest = {(row.twin, row.name): row.id for row in rows if row.kind == Kind.PROPERTY}
-            for (twin, name), row_id in latest.items():
-                older = "kind = 'property' AND twin = ? AND name = ? AND id < ?"
-                self._count(discarded=self._unreject(older, twin, name, row_id)[0])
-
-    def discard(self, rows: Sequence[Row]) -> None:
-        """Forgets rows that no retry could bring to the ledger."""
-        with self._step():
-            self._dequeue(rows)
-            self._count(discarded=len(rows))
+            self._database.executemany(
+                """UPDATE rejected SET code = 'READING_LATE', detail = ''
+                WHERE kind = 'property' AND code != 'READING_LATE'
+                AND twin = ? AND name = ? AND id < ?""",
+                [(*key, row_id) for key, row_id in latest.items()],
+            )
 
     def reject(self, rows: Sequence[Row], error: LedgerError) -> None:
         """Sets rows aside, and forgets the pending transaction if there is one."""
         with self._step() as execute:
-            reason = str(error.code), printable(error.detail, _DETAIL_LENGTH_MAX)
             copy = f"INSERT INTO rejected SELECT *, ?, ? FROM queue WHERE id {_AMONG}"
-            execute(copy, (*reason, _ids(rows)))
+            execute(copy, (*reason_of(error), _ids(rows)))
             self._count(rejected=len(rows), rejected_bytes=self._dequeue(rows))
             # The device's true answer may equal one that came too early.
             answers = [(row.digest,) for row in rows if row.kind == Kind.ANSWER]
             self._database.executemany("DELETE FROM seen WHERE digest = ?", answers)
-            is_full = "SELECT rejected > ? OR rejected_bytes > ? FROM state"
-            oldest = f"id IN (SELECT id FROM rejected ORDER BY {_HAS_TWIN}, id LIMIT ?)"
-            while execute(is_full, (REJECTED_MAX, REJECTED_BYTES_MAX)).fetchone()[0]:
-                self._count(discarded=self._unreject(oldest, 1 + REJECTED_MAX // 1000)[0])
 
     def _dequeue(self, rows: Sequence[Row]) -> int:
         # As they were stored: a value may have been converted to another unit since.
@@ -533,11 +529,11 @@ class Store:
         self._count(waiting=-len(rows), waiting_bytes=-size)
         return size
 
-    def _unreject(self, condition: str, *values: object) -> tuple[int, int]:
+    def _unreject(self, condition: str) -> tuple[int, int]:
         """Deletes rejected rows, and returns their number and size."""
         totals = f"SELECT count(*), coalesce(sum(size), 0) FROM rejected WHERE {condition}"
-        count, size = self._database.execute(totals, values).fetchone()
-        self._database.execute(f"DELETE FROM rejected WHERE {condition}", values)
+        count, size = self._database.execute(totals).fetchone()
+        self._database.execute(f"DELETE FROM rejected WHERE {condition}")
         self._count(rejected=-count, rejected_bytes=-size)
         return count, size
 
@@ -547,9 +543,9 @@ class Store:
             if self._database.execute("SELECT retry FROM state").fetchone() == (0,):
                 return False
         with self._step() as execute:
-            also_uncertain = f"(SELECT retry FROM state) & {_RETRY_UNCERTAIN}"
-            chosen = f"{_RETRIED} AND (code != 'READING_UNCERTAIN' OR {also_uncertain})"
-            columns = f"{_ROW}, size"
+            also_uncertain = f"(SELECT retry FROM state) & {RETRY_UNCERTAIN}"
+            chosen = f"{RETRIED} AND (code != 'READING_UNCERTAIN' OR {also_uncertain})"
+            columns = f"{ROW}, size"
             execute(f"INSERT INTO queue ({columns}) SELECT {columns} FROM rejected WHERE {chosen}")
             count, size = self._unreject(chosen)
             self._count(waiting=count, waiting_bytes=size)
@@ -564,7 +560,7 @@ class Store:
 
 
 @contextmanager
-def _visiting(path: Path) -> Iterator[sqlite3.Connection]:
+def visiting(path: Path) -> Iterator[sqlite3.Connection]:
     """Opens the file of an outbox that may be running in another process."""
     with _typed_errors(path):
         if not paths.is_file(path):
@@ -582,40 +578,12 @@ def read_status(path: Path | str) -> Status:
     Raises:
         LedgerError: OUTBOX_INVALID or OUTBOX_UNWRITABLE.
     """
-    with _visiting(Path(path)) as database:
+    with visiting(Path(path)) as database:
         return _status(database)
 
 
 def read_marks(path: Path | str, prefix: str) -> dict[str, PropertyValue]:
     """Returns an outbox's marks whose keys begin with a prefix. Raises as `read_status` does."""
     query = "SELECT key, value FROM marks WHERE substr(key, 1, ?) = ?"
-    with _visiting(Path(path)) as database:
+    with visiting(Path(path)) as database:
         return {key: decode(raw) for key, raw in database.execute(query, (len(prefix), prefix))}
-
-
-def read_rejections(path: Path | str, count_max: int = 1000) -> list[Rejection]:
-    """Returns what an outbox has set aside, the latest first. Raises as `read_status` does."""
-    query = """SELECT kind, twin, name, count(*), time_us, value, code, detail, max(id)
-        FROM rejected GROUP BY kind, twin, name, code ORDER BY max(id) DESC LIMIT ?"""
-    with _visiting(Path(path)) as database:
-        groups = database.execute(query, (count_max,)).fetchall()
-    return [
-        Rejection(Kind(kind), twin, name, count, at, decode(raw), LedgerError(_code(code), detail))
-        for kind, twin, name, count, at, raw, code, detail, _ in groups
-    ]
-
-
-def request_retry(path: Path | str, *, uncertain: bool = False) -> int:
-    """Has an outbox send its rejected readings again, when it runs; returns how many there are.
-
-    Those with READING_UNCERTAIN may be on the ledger already, so they need `uncertain`.
-    Raises as `read_status` does.
-    """
-    with _visiting(Path(path)) as database:
-        query = (
-            f"SELECT count(*) FROM rejected WHERE {_RETRIED} AND (? OR code != 'READING_UNCERTAIN')"
-        )
-        (count,) = database.execute(query, (uncertain,)).fetchone()
-        request = _RETRY_UNCERTAIN if uncertain else _RETRY_REJECTED
-        database.execute("UPDATE state SET retry = retry | ?", (request,))
-        return int(count)

@@ -686,7 +686,9 @@ const (
 	ErrReadingsStranded Code = "READINGS_STRANDED"
 	// ErrReadingUncertain: The nodes no longer know whether these readings were recorded, and this identity cannot read it from their twins' history.
 	ErrReadingUncertain Code = "READING_UNCERTAIN"
-	// ErrReadingsDiscarded: The outbox has no room for more rejected readings, and discards the oldest.
+	// ErrSetAsideFull: The connector has no room to set more aside, so it takes no new readings.
+	ErrSetAsideFull Code = "SET_ASIDE_FULL"
+	// ErrReadingsDiscarded: Kafka has deleted rejected messages.
 	ErrReadingsDiscarded Code = "READINGS_DISCARDED"
 	// ErrBrokerUnreachable: There is no connection to the MQTT broker.
 	ErrBrokerUnreachable Code = "BROKER_UNREACHABLE"
@@ -696,9 +698,9 @@ const (
 	ErrBrokerTLSFailed Code = "BROKER_TLS_FAILED"
 	// ErrBrokerForgot: The MQTT broker has forgotten the connector, so messages since the last connection are lost.
 	ErrBrokerForgot Code = "BROKER_FORGOT"
-	// ErrTopicUnmapped: No mapping fits the topic, so its messages are dropped.
+	// ErrTopicUnmapped: No mapping fits the topic, so its messages are set aside.
 	ErrTopicUnmapped Code = "TOPIC_UNMAPPED"
-	// ErrPayloadUnreadable: The message cannot be read, and is dropped.
+	// ErrPayloadUnreadable: The message cannot be read.
 	ErrPayloadUnreadable Code = "PAYLOAD_UNREADABLE"
 	// ErrQosTooLow: The device publishes with QoS 0, so its messages are lost while the connector is away.
 	ErrQosTooLow Code = "QOS_TOO_LOW"
@@ -706,7 +708,7 @@ const (
 	ErrMessageFlood Code = "MESSAGE_FLOOD"
 	// ErrClockWentBack: The time of the readings has jumped back.
 	ErrClockWentBack Code = "CLOCK_WENT_BACK"
-	// ErrReadingLate: A reading was discarded, because its property already has a value that was observed later.
+	// ErrReadingLate: A reading is set aside, because its property already has a value that was observed later.
 	ErrReadingLate Code = "READING_LATE"
 	// ErrTimeDoubtful: A reading was recorded, though its time is late, repeated or in 1970.
 	ErrTimeDoubtful Code = "TIME_DOUBTFUL"
@@ -1155,17 +1157,18 @@ var catalogue = []catalogueEntry{
 	{ErrReadingsDelayed, "Readings are late in reaching the ledger", "If this lasts, check the nodes and the network. The readings wait in the outbox, and are sent as soon as the ledger takes them.", true},
 	{ErrReadingsStranded, "The connector's identity can no longer sign, so readings stay in the outbox", "Admit a new identity, and restart the connector with its key and with the outbox's inherit_from set to the old name.", false},
 	{ErrReadingUncertain, "The nodes no longer know whether these readings were recorded, and this identity cannot read it from their twins' history", "They are set aside. Look for them on the ledger with an identity that may read the twin, and retry uncertain readings only if they are missing.", false},
-	{ErrReadingsDiscarded, "The outbox has no room for more rejected readings, and discards the oldest", "Remove the causes of the rejections, and retry the readings that are left.", false},
+	{ErrSetAsideFull, "The connector has no room to set more aside, so it takes no new readings", "Its status lists what is set aside. Remove the causes and retry that, discard it, or raise the outbox's max_rejected_mib. New readings wait at their source, which may drop them.", false},
+	{ErrReadingsDiscarded, "Kafka has deleted rejected messages", "Check the retention of the topic for rejected messages, and retry those that are left.", false},
 	{ErrBrokerUnreachable, "There is no connection to the MQTT broker", "If this lasts, check the broker, broker.address and broker.tls, and that no other client has the same client_id. The connector keeps trying.", true},
 	{ErrBrokerRefused, "The MQTT broker refuses the connector", "Check the username, the password and the broker's access list; for a broker without MQTT 5, set broker.version. The connector tries a subscription again whenever it connects, and a message after a pause.", false},
 	{ErrBrokerTLSFailed, "No encrypted connection to the MQTT broker can be made", "Renew a certificate that has expired; otherwise check broker.ca_file, the host name and this machine's clock. The connector keeps trying, and reads the files anew each time.", true},
 	{ErrBrokerForgot, "The MQTT broker has forgotten the connector, so messages since the last connection are lost", "Turn on the broker's persistence, let it keep sessions for longer, and do not change client_id. The connector has subscribed again.", false},
-	{ErrTopicUnmapped, "No mapping fits the topic, so its messages are dropped", "Add [[readings]] for it, or narrow broker.subscribe, and restart the connector.", false},
-	{ErrPayloadUnreadable, "The message cannot be read, and is dropped", "Correct the device, or the topic's each_at, value_at, time_at, time_unit or unit_at. If the device sends only what has changed, set optional = true.", false},
+	{ErrTopicUnmapped, "No mapping fits the topic, so its messages are set aside", "Add [[readings]] for it, or name it in broker.ignore. Then restart the connector and retry them.", false},
+	{ErrPayloadUnreadable, "The message cannot be read", "Correct the device, or the topic's each_at, value_at, time_at, time_unit or unit_at. If the device sends only what has changed, set optional = true. The message is set aside, and can be retried after a restart.", false},
 	{ErrQosTooLow, "The device publishes with QoS 0, so its messages are lost while the connector is away", "Set the device to QoS 1. The messages that do arrive are recorded.", false},
 	{ErrMessageFlood, "Messages arrive faster than the connector stores them", "Unless it is catching up after an outage, slow the senders down, or divide the topics among several connectors. Messages wait at the broker until its queue is full.", true},
 	{ErrClockWentBack, "The time of the readings has jumped back", "Check the device's clock. Its readings are recorded with the times that it gives them.", false},
-	{ErrReadingLate, "A reading was discarded, because its property already has a value that was observed later", "Nothing is left to do after a backlog. If it goes on, check the device's clock. To keep every value, record them as a series.", false},
+	{ErrReadingLate, "A reading is set aside, because its property already has a value that was observed later", "No retry records it, so discard such readings if they are from a backlog. If it goes on, check the device's clock. To record every value, map it to a series.", false},
 	{ErrTimeDoubtful, "A reading was recorded, though its time is late, repeated or in 1970", "Check the device's clock, and that only one connector sends its readings. Record values that may arrive late as a series.", false},
 	{ErrUnitMismatch, "A value cannot be converted to the unit that is needed", "Write the value in a unit of the model's quantity. For a table, add --unit COL=UNIT. In a question, choose twins or a period with one kind of unit. For a reading, correct the device's unit, or the connector's; if the model is wrong, migrate the twin and retry the rejected readings.", false},
 	{ErrBrokerLimited, "The MQTT broker lacks a feature that publishing relies on", "Turn it on at the broker. To do without it, set broker.retain_available = false or broker.max_qos = 0; a device that is away then misses states or commands.", false},

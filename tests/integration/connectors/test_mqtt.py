@@ -162,6 +162,45 @@ def test_the_status_names_the_step_that_sends_rejected_readings_again(connector,
     connector.until(lambda: ledger.twins.get("late-1").reported == {"mode": "running"})
 
 
+def test_unusable_messages_stop_the_connector_and_are_recorded_once_its_settings_are_mended(
+    devnet, broker, ledger, tmp_path
+):
+    def configure(value_at: str, further: str = "") -> Path:
+        rest = f"""subscribe = ["shed/#"]
+            [[readings]]
+            topic = "shed/flow"
+            twin = "shed-1"
+            series = "flow"
+            value_at = "{value_at}"
+            {further}"""
+        config = settings_file(tmp_path, devnet.layout, broker, rest, GATEWAY)
+        text = config.read_text().replace("line-1", "shed")
+        config.write_text(text.replace("[outbox]", "[outbox]\nmax_rejected_mib = 1"))
+        return config
+
+    ledger.twins.create("shed-1")
+    with Connector(config := configure("wrong")) as shed, Device(broker) as device:
+        shed.until_printed("Subscribed")
+        device.publish("shed/flow", '{"v": 1}')
+        device.publish("shed/level", "7")
+        device.publish("shed/photo", "x" * 2**21)
+        shed.until(lambda: shed.status.unusable == 3)
+        device.publish("shed/flow", '{"v": 2}')
+        shed.until_printed("SET_ASIDE_FULL")
+        shed.kill()
+        output = User().type("connect", "status", "--config", config)
+        lines = User().follow(Step.LIST_READINGS, output).splitlines()
+        assert [json.loads(each)["payload"][:8] for each in lines] == ['{"v": 1}', "7", "x" * 8]
+        configure("v", '[[readings]]\ntopic = "shed/level"\ntwin = "shed-1"\nseries = "level"')
+        assert "3 messages" in User().follow(Step.RETRY_READINGS, output)
+        shed.start()
+        shed.until(lambda: shed.status.recorded == 2)
+        assert "0 readings and 1 message" in User().follow(Step.DISCARD_READINGS, output)
+        shed.until(lambda: shed.status.recorded == 3)
+    ledger.linearize()
+    assert [values(ledger, "shed-1", each) for each in ("flow", "level")] == [[1, 2], [7]]
+
+
 def test_a_state_is_retained_and_has_no_private_value(connector, broker, ledger) -> None:
     ledger.twins.create("valve-1", set={"turns": 1})
     ledger.twins.update("valve-1", set={"code": "secret"}, readers=[f"identity:{GATEWAY}"])

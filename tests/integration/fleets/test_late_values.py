@@ -50,7 +50,7 @@ def test_an_outbox_begins_to_discard_late_readings_when_protocol_2_begins(
             backlog = [door(twin, each) for each in (*range(300), 1002, 1001)]
             assert await after(*backlog, door(twin, 1, "lid")) == {"door": 1002, "lid": 1}
             status = outbox.status()
-            assert (status.recorded, status.discarded, status.rejected) == (5, 300, 0)
+            assert (status.recorded, status.discarded, status.rejected) == (5, 0, 300)
             assert {each.code: each.count for each in status.problems}[Code.READING_LATE] == 300
             assert await rejected_since(ledger, height) == 0
 
@@ -71,7 +71,7 @@ def test_a_reading_that_only_the_ledger_finds_late_takes_no_other_with_it(
             await outbox.flush()
             await ledger.linearize()
             assert (await ledger.twins.get(twin)).reported == {"lid": 1, "door": "new", "lamp": 3}
-            assert (outbox.status().discarded, outbox.status().rejected) == (1, 0)
+            assert (outbox.status().discarded, outbox.status().rejected) == (0, 1)
 
     asyncio.run(run())
 

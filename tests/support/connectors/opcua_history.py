@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 from asyncua import ua
 
-from twinledger.connectors import Problems
+from twinledger.connectors import Problems, Unusable
 from twinledger.connectors.opcua.backfill import History
 from twinledger.connectors.opcua.intake import Intake
 from twinledger.connectors.opcua.session import unavailable
@@ -82,6 +82,7 @@ class Recorder:
 
     def __init__(self, *names: str) -> None:
         self.names, self.readings, self.marks = names or ("flow",), [], {}
+        self.unusable = []
         self.problems = Problems(lambda _: None)
         self.now_us = platform.now_us()
         self.restart()
@@ -93,7 +94,8 @@ class Recorder:
         self.intake = Intake(self)
 
     async def put(self, readings, marks) -> None:
-        self.readings += readings
+        for each in readings:
+            (self.unusable if isinstance(each, Unusable) else self.readings).append(each)
         self.marks |= marks
 
     def receive(self, *values: ua.DataValue | int, server: Server | None = None, only=None) -> None:

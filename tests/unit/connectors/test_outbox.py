@@ -9,9 +9,20 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError, Profile
-from twinledger.connectors import Answer, Kind, Outbox, Problem, Reading, store
+from twinledger.connectors import (
+    Answer,
+    Kind,
+    Outbox,
+    Problem,
+    Reading,
+    Unusable,
+    discard_set_aside,
+    read_set_aside,
+    store,
+)
 
 READING = Reading("pump-7", "flow", 1, 1.5)
+MESSAGE = Unusable("plant/pump-7", 1, b"1.5", LedgerError(Code.TOPIC_UNMAPPED))
 
 
 @pytest.fixture(autouse=True)
@@ -104,3 +115,44 @@ def test_a_reading_outside_a_list_is_refused_with_the_remedy(tmp_path):
 
     with pytest.raises(LedgerError, match=r"put\(\[reading\]\)"):
         asyncio.run(run())
+
+
+@pytest.mark.parametrize("is_retried", [False, True])
+def test_it_takes_nothing_while_too_much_is_set_aside_until_that_is_settled(tmp_path, is_retried):
+    async def run() -> None:
+        reports = asyncio.Queue[Problem]()
+        options = {"on_problem": reports.put_nowait, "reread": lambda _: [READING]}
+        async with outbox_in(tmp_path, max_rejected_bytes=1, **options) as outbox:
+            await outbox.put([MESSAGE])
+            waiting = asyncio.create_task(outbox.put([Reading("pump-7", "flow", 2, 0)]))
+            while (problem := await reports.get()).code is not Code.SET_ASIDE_FULL:
+                pass
+            assert "it keeps 0 readings and 1 message" in problem.message
+            assert (waiting.done(), outbox.status().waiting) == (False, 0)
+            if is_retried:
+                await outbox.retry()
+            else:
+                discard_set_aside(tmp_path / "outbox.db")
+            await waiting
+            assert (outbox.status().waiting, outbox.status().unusable) == (1 + is_retried, 0)
+            assert Code.SET_ASIDE_FULL not in [each.code for each in outbox.status().problems]
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize("settled_by", [{"readers": ["member:maker"]}, {"public": True}])
+def test_a_message_that_had_readers_gives_no_public_reading_unasked(tmp_path, settled_by):
+    async def waiting_after_retry(**options) -> int:
+        async with outbox_in(tmp_path, on_problem=str, reread=lambda _: [READING], **options) as it:
+            await it.retry()
+            return it.status().waiting
+
+    async def run() -> None:
+        async with outbox_in(tmp_path, on_problem=str, readers=["member:maker"]) as outbox:
+            await outbox.put([MESSAGE])
+        assert await waiting_after_retry() == 0
+        (kept,) = read_set_aside(tmp_path / "outbox.db")
+        assert "flow would be public" in kept.error.detail
+        assert await waiting_after_retry(**settled_by) == 1
+
+    asyncio.run(run())

@@ -37,6 +37,7 @@ from tests.unit.fuzzing import samples
 from tests.unit.fuzzing.attempts import Attempt, outcome_of
 from twinledger.client import operations
 from twinledger.client.importing.staging import Staging
+from twinledger.connectors.mapping.payloads import numbered_entries
 from twinledger.connectors.mqtt import payloads
 from twinledger.connectors.mqtt import settings as connector
 from twinledger.credentials.external import ssh_agent
@@ -132,9 +133,8 @@ def messages(file: Path) -> Iterator[Attempt]:
         raw = written(file, samples.PAYLOADS, chance)
         for mapping in mappings:
             with suppress(LedgerError):
-                for entry in payloads.entries_of(
-                    mapping, payloads.content_of(raw, as_text=mapping.text)
-                ):
+                content = payloads.content_of(raw, as_text=mapping.text)
+                for _, entry in numbered_entries(mapping, content):
                     payloads.reading_of(mapping, {"machine": "a"}, entry, samples.NOW_US)
         payloads.answer_of("a", payloads.content_of(raw))
 

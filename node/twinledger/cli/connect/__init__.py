@@ -1,17 +1,26 @@
 """`twinledger connect`: runs and inspects the connectors between a plant and the ledger.
 
-Read ``reports`` first, then a connector's command (``mqtt``, ``kafka``, ``opcua``), and ``status``.
+Read ``reports`` first, then a connector's command (``mqtt``, ``kafka``, ``opcua``), ``status``
+and ``set_aside``.
 """
 
 import click
 
-from twinledger.cli.connect import kafka, mqtt, opcua, status
+from twinledger.cli.connect import kafka, mqtt, opcua, set_aside, status
 from twinledger.cli.shell.examples import ExampledGroup
 
 
 @click.group(
     cls=ExampledGroup,
-    commands=[mqtt.mqtt, kafka.kafka, opcua.opcua, status.status, status.retry],
+    commands=[
+        mqtt.mqtt,
+        kafka.kafka,
+        opcua.opcua,
+        status.status,
+        set_aside.list_set_aside,
+        set_aside.retry,
+        set_aside.discard,
+    ],
     example="""
 twinledger connect mqtt --config plant.toml --check
 twinledger connect mqtt --config plant.toml

@@ -1,4 +1,4 @@
-"""The identity of a connector, and the lines that every connector prints."""
+"""The identity and the outbox of a connector, and the lines that every connector prints."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -16,6 +16,8 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.connectors import Problem
 from twinledger.connectors.mapping.settings import LedgerSection
+from twinledger.connectors.mqtt import settings as mqtt_settings
+from twinledger.connectors.opcua import settings as opcua_settings
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.files.settings import spelling_warnings
@@ -37,6 +39,12 @@ def identity_of(config: Path, ledger: LedgerSection) -> Identity:
         detail = f"{config}: ledger.key is needed, because the profile names no key file"
         raise LedgerError(Code.CONFIG_INVALID, detail)
     return Identity.load(key, ask_passphrase)
+
+
+def outbox_file(config: Path, connector: str) -> Path:
+    """Returns the outbox that the settings of an MQTT or an OPC UA connector name."""
+    load = opcua_settings.load if connector == "opcua" else mqtt_settings.load
+    return load(config).outbox.file
 
 
 def warn_of_spelling(variables: list[str]) -> None:

@@ -1,44 +1,45 @@
-"""`twinledger connect status` and `retry`, for every kind of connector."""
+"""`twinledger connect status`, for every kind of connector."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import astuple
 from pathlib import Path
 
 import click
 
 from twinledger.cli.connect.kafka import with_kafka
-from twinledger.cli.connect.reports import config_option
+from twinledger.cli.connect.reports import config_option, outbox_file
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.output import (
-    print_answer,
     print_fields,
     print_json,
     print_table,
     time_text,
     wants_json,
 )
-from twinledger.connectors import Problem, Problems, read_rejections, read_status, request_retry
+from twinledger.connectors import Problem, read_rejections, read_status
 from twinledger.connectors.mapping.settings import connector_of
-from twinledger.connectors.mqtt.settings import load
-from twinledger.connectors.opcua import settings as opcua_settings
 from twinledger.connectors.opcua.variables import Cause, Gap, read_gaps
+from twinledger.connectors.set_aside import count_unusable
 from twinledger.files.extras import needing_extra
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import path_name, twin_name
+from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 
 _GAP_ROWS_MAX = 20
+_SOURCE_LENGTH_MAX = 120
+_MESSAGE_COLUMNS = ("source", "count", "code", "reason")
 
 
 @click.command(cls=ExampledCommand, example="twinledger connect status --config plant.toml")
 @config_option
 def status(config: Path) -> None:
-    """Shows a connector's counts, problems and rejected readings, whether or not it runs."""
+    """Shows a connector's counts, problems and what it has set aside, whether or not it runs."""
     if (connector := connector_of(config)) == "kafka":
         _kafka_status(config)
         return
-    file = _outbox_file(config, connector)
+    file = outbox_file(config, connector)
     gaps = read_gaps(file) if connector == "opcua" else None
     counts, rejections = read_status(file), read_rejections(file)
     rows = [
@@ -46,20 +47,22 @@ def status(config: Path) -> None:
         for each in rejections
     ]
     columns = ("twin", "name", "count", "code", "reason")
+    messages = [
+        (source, count, str(error.code), error.message)
+        for source, count, error in count_unusable(file)
+    ]
     if wants_json():
         rejected = [dict(zip(columns, row, strict=True)) for row in rows]
-        answer = {"status": counts, "rejections": rejected}
+        unusable = [dict(zip(_MESSAGE_COLUMNS, row, strict=True)) for row in messages]
+        answer = {"status": counts, "rejections": rejected, "unusable": unusable}
         print_json(answer if gaps is None else answer | {"gaps": gaps})
         return
-    names = ("recorded", "waiting", "repeats", "rejected", "discarded")
+    names = ("recorded", "waiting", "repeats", "rejected", "unusable", "discarded")
     print_fields((name, f"{getattr(counts, name):,}") for name in names)
     if gaps:
         _print_gaps(gaps)
-    _print_troubles(config, counts.problems, columns, rows)
-
-
-def _outbox_file(config: Path, connector: str) -> Path:
-    return (opcua_settings.load(config) if connector == "opcua" else load(config)).outbox.file
+    shown = [(printable(source, _SOURCE_LENGTH_MAX), *rest) for source, *rest in messages]
+    _print_troubles(config, counts.problems, {_MESSAGE_COLUMNS: shown, columns: rows})
 
 
 def _print_gaps(gaps: Sequence[Gap]) -> None:
@@ -92,50 +95,23 @@ def _kafka_status(config: Path) -> None:
     print_table(["PARTITION", "POSITION", "WAITING", "GAPS"], [*map(astuple, state.partitions)])
     columns = ("twin", "name", "count", "latest", "code", "reason")
     rows = [[getattr(each, name) for name in columns] for each in state.rejections]
-    _print_troubles(config, state.problems, columns, rows)
+    _print_troubles(config, state.problems, {columns: rows})
 
 
 def _print_troubles(
     config: Path,
     problems: Sequence[Problem],
-    columns: Sequence[str],
-    rows: Sequence[Sequence[object]],
+    tables: Mapping[tuple[str, ...], Sequence[Sequence[object]]],
 ) -> None:
+    """Prints the problems, and the tables of what is set aside, which are given by columns."""
     for problem in problems:
         click.echo(f"\n{problem} (count: {problem.count:,})")
-    if rows:
-        click.echo()
-        print_table([each.upper() for each in columns], rows)
-        command = next_command(Step.RETRY_READINGS, connector_toml=config)
-        click.echo(f"\nWhen the cause is removed, send them again with `{command}`.")
-
-
-@click.command(cls=ExampledCommand, example="twinledger connect retry --config plant.toml")
-@config_option
-@click.option(
-    "--uncertain", is_flag=True, help="Also those that may be on the ledger, and so may double."
-)
-def retry(config: Path, uncertain: bool) -> None:
-    """Has a connector send its rejected readings again, now or when it next runs.
-
-    For Kafka, this command sends them itself.
-    """
-    if (connector := connector_of(config)) == "kafka":
-        _kafka_retry(config, uncertain)
-        return
-    count = request_retry(_outbox_file(config, connector), uncertain=uncertain)
-    print_answer({"count": count}, f"The connector will send {plural(count, 'reading')} again.")
-
-
-def _kafka_retry(config: Path, uncertain: bool) -> None:
-    with needing_extra("kafka"):
-        from twinledger.connectors.kafka.retrying import Retry
-
-    problems = Problems(lambda problem: click.echo(str(problem), err=True))
-    counts = with_kafka(
-        config, lambda cluster, ledger: Retry(cluster, ledger, problems, uncertain=uncertain).run()
-    )
-    text = f"Recorded {plural(counts['recorded'], 'message')}."
-    others = {"rejected": "Rejected again", "empty": "Without a reading", "lost": "Lost"}
-    text += "".join(f" {label}: {counts[key]:,}." for key, label in others.items() if counts[key])
-    print_answer(counts, text)
+    for columns, rows in tables.items():
+        if rows:
+            click.echo()
+            print_table([each.upper() for each in columns], rows)
+    if any(tables.values()):
+        steps = Step.RETRY_READINGS, Step.LIST_READINGS, Step.DISCARD_READINGS
+        retry, listing, discard = (next_command(each, connector_toml=config) for each in steps)
+        click.echo(f"\nWhen the cause is removed, send them again with `{retry}`.")
+        click.echo(f"See each with `{listing}`, or give them up with `{discard}`.")

@@ -166,12 +166,9 @@ class Delivery(RowCourier):
     def _is_bare(self, row: Row) -> bool:
         return self._batch.is_untyped(row)
 
-    async def _discard(self, rows: Sequence[Row]) -> None:
-        self._counts["discarded"] += len(rows)
-
     async def _drop_erased(self, rows: Sequence[Row]) -> None:
         if rows:
-            await self._discard(rows)
+            self._counts["discarded"] += len(rows)
             error = LedgerError(Code.SERIES_ERASED, f"{rows[0].subject} is erased or has expired")
             self._problems.report(_ERASED, error, len(rows))
 

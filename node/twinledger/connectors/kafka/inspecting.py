@@ -84,6 +84,21 @@ async def read_status(cluster: Cluster, ledger: Ledger) -> Status:
         return Status(progress, problems.open, *await _rejections(waiting))
 
 
+async def waiting_letters(cluster: Cluster, ledger: Ledger) -> AsyncGenerator[Letter]:
+    """Yields each rejected message that waits for a retry, the oldest first."""
+    letters = Letters(cluster)
+    positions = await Positions.read(ledger, cluster.settings.ledger.positions)
+    logs, starts, stopped = await survey(cluster, ledger, positions, [letters.partition])
+    for error in stopped.values():
+        raise error
+    if start := starts.get(letters.partition):
+        end = logs[letters.partition].stop
+        async with aclosing(letters.waiting(positions, start, end)) as waiting:
+            async for _, letter, counts in waiting:
+                if counts:
+                    yield letter
+
+
 async def _rejections(
     letters: AsyncIterator[tuple[Message, Letter, bool]],
 ) -> tuple[int, list[Rejection]]:

@@ -184,10 +184,10 @@ class Letters:
         if self._bytes + size > limit // 2:
             text = f"Recording waits, because {topic} has no room for more rejected messages."
             step = (
-                "Mend and retry them, or raise the topic's retention.bytes in Kafka. To give them"
-                f" up, use --move {self.partition}={log.stop}."
+                "Remove their causes and retry them, discard them, or raise the topic's"
+                " retention.bytes in Kafka."
             )
-            raise LedgerError(Code.READINGS_DELAYED, message=text, next_step=step)
+            raise LedgerError(Code.SET_ASIDE_FULL, message=text, next_step=step)
 
     def record_of(self, key: bytes | None, note: Note, message: Message) -> Message:
         """Returns a letter as it is written."""

@@ -292,7 +292,7 @@ def without_value(error: LedgerError) -> LedgerError:
         detail = "its value is not a number"
     elif detail.endswith(" is not a time"):
         detail = "it has no valid time"
-    return LedgerError(error.code, detail, message=f"The message cannot be read: {detail}.")
+    return LedgerError(error.code, detail)
 
 
 def _content(payload: bytes, as_text: bool) -> Any:

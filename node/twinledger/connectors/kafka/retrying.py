@@ -1,4 +1,7 @@
-"""Records the rejected messages under the present mappings, each reading at most once."""
+"""Records the rejected messages under the present mappings, each reading at most once.
+
+Discarding them is the same pass, which keeps those that are not chosen and records nothing.
+"""
 
 from collections import Counter
 from contextlib import aclosing
@@ -140,3 +143,20 @@ class Retry:
             if each.code == Code.READING_UNCERTAIN:
                 return LedgerError(Code.READING_UNCERTAIN, message=each.reason)
         return None
+
+
+class Discarding(Retry):
+    """Gives up the letters whose reasons all have a code; without a code, every letter."""
+
+    def __init__(
+        self, cluster: Cluster, ledger: Ledger, problems: Problems, code: Code | None
+    ) -> None:
+        super().__init__(cluster, ledger, problems, uncertain=False)
+        self._code = code
+        self._counts["discarded"] = 0
+
+    async def _add(self, batch: Batch, record: Message, letter: Letter) -> None:
+        if self._code is None or {each.code for each in letter.note.reasons} == {self._code}:
+            batch.counts["discarded"] += 1
+        else:
+            batch.keep(record, letter)

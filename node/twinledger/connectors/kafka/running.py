@@ -324,8 +324,7 @@ class _Connection:
             self._problems.report(subject, error, count)
         position = self._positions.of.get(self._letters.partition)
         if position and position.offset < (await self._letters.log()).start:
-            text = "Kafka has deleted rejected messages. Check the retention of this topic."
-            self._problems.report(subject, LedgerError(Code.READINGS_DISCARDED, message=text))
+            self._problems.report(subject, LedgerError(Code.READINGS_DISCARDED))
 
 
 def _fill(batch: Batch, reader: Reader) -> bool:

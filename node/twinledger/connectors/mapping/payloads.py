@@ -64,17 +64,14 @@ def looks_like_code(payload: bytes, *, is_property: bool = False) -> bool:
     return bool(PAYLOAD_CODE.fullmatch(text) or (is_property and VERSION.fullmatch(text)))
 
 
-def entries_of(mapping: PayloadMapping, content: Any) -> list[Any]:
+def numbered_entries(mapping: PayloadMapping, content: Any) -> list[tuple[int, Any]]:
     """Returns the parts of a message that hold one reading each: itself, or those of its list.
+
+    Each comes with its index in that list, in which entries without a value count too.
 
     Raises:
         LedgerError: PAYLOAD_UNREADABLE.
     """
-    return [entry for _, entry in numbered_entries(mapping, content)]
-
-
-def numbered_entries(mapping: PayloadMapping, content: Any) -> list[tuple[int, Any]]:
-    """Does the same, with each one's index in its list. Entries without a value count too."""
     path = mapping.value_at
     if mapping.each_at:
         if mapping.optional and is_absent(content, mapping.each_at):

@@ -176,12 +176,14 @@ class OutboxSection(RecordingSection):
 
     file: File = Field(default=Path("outbox.sqlite"), validate_default=True)
     max_mib: int = Field(default=1024, ge=1)
+    max_rejected_mib: int = Field(default=64, ge=1)
     inherit_from: str = ""
 
     def options(self) -> dict[str, Any]:
         """Returns the arguments of `Outbox` that this table sets, besides its file."""
-        options = {key: value for key, value in self if key not in ("file", "max_mib")}
-        return options | {"max_bytes": self.max_mib << 20}
+        sizes = {"max_bytes": self.max_mib << 20, "max_rejected_bytes": self.max_rejected_mib << 20}
+        others = ("file", "max_mib", "max_rejected_mib")
+        return {key: value for key, value in self if key not in others} | sizes
 
 
 def require_readers_kept(path: Path, prefix: str, table: str, section: RecordingSection) -> None:

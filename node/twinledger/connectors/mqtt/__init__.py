@@ -5,6 +5,7 @@ Read in this order:
     topics        patterns with named parts, and templates that use them
     settings      the settings file
     payloads      from a message to readings, or to the answer to a command
+    contents      applies the mappings to a message, at its arrival and for a retry
     origins       tells new messages from those that subscribing has caused
     absences      reports an optional value that never comes
     paho_client   the library's client, with the login and TLS

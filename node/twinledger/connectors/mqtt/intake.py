@@ -2,7 +2,8 @@
 
 So a crash loses nothing, but the broker sends again what was stored and not yet acknowledged. The
 outbox knows a reading with a time of its own as a repeat. Any other message is known by its packet
-id and digest, which are stored in the same commit as its readings.
+id and digest, which are stored in the same commit as its readings. So is a message
+that cannot be used, which is stored as it came.
 
 The flag DUP should mark such a message, but aedes never sets it. So at the start of a connection
 an unmarked one is compared too, with those whose acknowledgement may not have reached the broker.
@@ -11,35 +12,42 @@ an unmarked one is compared too, with those whose acknowledgement may not have r
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, NoReturn
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NoReturn
 
 from twinledger.client import Value
-from twinledger.connectors import Answer, Outbox, Reading
+from twinledger.connectors import Answer, Outbox, Reading, Unusable
 from twinledger.connectors.mapping.clocks import Clocks
 from twinledger.connectors.mqtt.absences import Absences
-from twinledger.connectors.mqtt.origins import digest_of
-from twinledger.connectors.mqtt.payloads import (
-    answer_of,
-    content_of,
-    entries_of,
-    looks_like_code,
-    reading_of,
-    sparkplug_error,
+from twinledger.connectors.mqtt.contents import (
+    Match,
+    Share,
+    matches_of,
+    shares_of,
+    unusable_of,
+    without_value,
 )
+from twinledger.connectors.mqtt.origins import digest_of
+from twinledger.connectors.mqtt.payloads import answer_of, content_of, looks_like_code
 from twinledger.connectors.mqtt.session import WINDOW, Message, Session
-from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
-from twinledger.connectors.mqtt.topics import fill, names_in
+from twinledger.connectors.mqtt.settings import Settings
 from twinledger.inputs.times import stated_microseconds
-from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_prefix, escape_twin_id
 from twinledger.ledger.untrusted import excerpt, shortened
 
-_Match = tuple[ReadingMapping, dict[str, str]]
-"""A mapping, and the named parts of a topic that it matches."""
+_Item = Reading | Answer | Unusable
 
-OUTCOMES: Final = ("stored", "redelivered", "retained", "unmapped", "unreadable", "own", "empty")
+OUTCOMES: Final = (
+    "stored",
+    "redelivered",
+    "retained",
+    "unmapped",
+    "unreadable",
+    "own",
+    "empty",
+    "ignored",
+)
 """All that can become of a message."""
 
 _COUNT: Final = "mqtt/count"
@@ -86,28 +94,29 @@ class _Deliveries:
         self._unconfirmed = range(self.confirmed, self.count)
         self._opening_left = 0 if trusts_dup else _OPENING
 
-    def note(self, message: Message, is_undated: bool) -> bool:
-        """Counts a message; returns False if it is an undated one that is stored already."""
-        if message.redelivered:
-            self._opening_left = 0  # this broker sets DUP
-        if is_undated:
-            key, digest = f"mqtt/{message.packet_id}", digest_of(message.topic, message.payload)
-            if self._is_stored(key, digest, message):
-                return False
-            self._unstored[key] = [self.count, digest]
+    def note(self, message: Message, items: Sequence[_Item], *, is_undated: bool) -> None:
+        """Counts a message. It remembers one whose repeat the outbox would not recognise."""
+        if not message.packet_id:
+            return
+        if is_undated or (items and isinstance(items[-1], Unusable)):
+            digest = digest_of(message.topic, message.payload)
+            self._unstored[f"mqtt/{message.packet_id}"] = [self.count, digest]
             self.latest = self.count + 1
             self._opening_left -= 1
         self.count += 1
-        return True
 
     def take_marks(self) -> dict[str, Value]:
         """Returns the marks that must be stored with the messages noted since the last call."""
         marks, self._unstored = self._unstored, {}
         return marks | {_COUNT: self.count, _CONFIRMED: self.confirmed}
 
-    def _is_stored(self, key: str, digest: bytes, message: Message) -> bool:
-        if not message.redelivered and self._opening_left <= 0:
+    def is_stored(self, message: Message) -> bool:
+        """Returns whether a message is one that it remembers, and has come again."""
+        if message.redelivered:
+            self._opening_left = 0  # this broker sets DUP
+        if not message.packet_id or not (message.redelivered or self._opening_left > 0):
             return False
+        key, digest = f"mqtt/{message.packet_id}", digest_of(message.topic, message.payload)
         match self._unstored.get(key) or self._outbox.mark(key):
             case [int(count), earlier] if earlier == digest and self.count - count < _REMEMBERED:
                 return message.redelivered or count in self._unconfirmed
@@ -176,8 +185,8 @@ class Intake:
                 await self._outbox.put([], marks={_CONFIRMED: count})
 
     async def store(self, messages: Sequence[Message]) -> None:
-        """Returns when all that the messages hold is on disk. Bad ones are reported and skipped."""
-        items: list[Reading | Answer] = []
+        """Returns when all that the messages hold is on disk. Bad ones are kept and reported."""
+        items: list[_Item] = []
         for message in messages:
             if len(items) >= _PUT_ITEMS:
                 await self._outbox.put(items, marks=self._take_marks())
@@ -188,93 +197,90 @@ class Intake:
     def _take_marks(self) -> dict[str, Value]:
         return self._deliveries.take_marks() | self._absences.take_marks()
 
-    def _take(self, message: Message) -> list[Reading | Answer]:
+    def _take(self, message: Message) -> list[_Item]:
         """Returns the new items of a message, and counts its outcome."""
         topic = message.topic
-        mappings = [
-            (each, parts)
-            for each in self._settings.readings
-            if (parts := each.topic.match(topic)) is not None
-        ]
+        matches = matches_of(self._settings, topic)
         answered = {
             parts["twin"]
             for each in self._settings.publish
             if each.answers and (parts := each.answers.match(topic))
             if _has_prefix(parts["twin"], each.prefix)
         }
-        self.heard.update(each.topic.filter for each, _ in mappings)
-        # A local time in the hour that repeats may be read differently when it comes again.
-        is_undated = bool(answered) or any(
-            not each.time_at or each.time_zone for each, _ in mappings
-        )
-        if outcome := self._reason_to_skip(message, bool(mappings or answered), is_undated):
-            self.counts[outcome] += 1
+        self.heard.update(each.topic.filter for each, _ in matches)
+        if self._deliveries.is_stored(message):
+            self.counts["redelivered"] += 1
             return []
-        items: list[Reading | Answer] = []
-        errors: list[LedgerError] = []
-        contents: dict[bool, Any] = {}
-        arrival_us = self._next_arrival_us()
-        try:
-            items += [answer_of(twin_id, content_of(message.payload)) for twin_id in answered]
-        except LedgerError as error:
-            errors.append(error)
-        for mapping, parts in _without_overridden(mappings):
-            try:  # one bad value does not cost the message's others
-                if mapping.text not in contents:
-                    contents[mapping.text] = content_of(message.payload, as_text=mapping.text)
-                taken = self._readings(mapping, parts, contents[mapping.text], arrival_us, errors)
-            except LedgerError as error:
-                errors.append(sparkplug_error(topic) or error)
-                continue
-            items += taken
-            if mapping.optional:
-                self._absences.note(mapping, has_value=bool(taken))
-            if taken and not message.redelivered:
-                newest = taken[-1]
-                self._clocks.note((newest.twin, newest.name), stated_microseconds(newest.time))
-        self.counts["unreadable" if errors else "stored" if items else "empty"] += 1
-        if any(
-            looks_like_code(message.payload, is_property=not each.series)
-            for each, _ in mappings
-            if each.is_bare()
-        ):
-            errors.append(LedgerError(Code.NUMBER_AMBIGUOUS, excerpt(message.payload.decode())))
-        if errors and (
-            self._outbox.has_private_series or any(it.is_private() for it, _ in mappings)
-        ):
-            errors = [*map(_without_value, errors)]
-        self._note_problems(message, errors)
+        items: list[_Item] = []
+        if message.copy:
+            self.counts["redelivered"] += 1
+        elif not (matches or answered):
+            items = self._take_unmapped(message)
+        elif message.retained:
+            self.counts["retained"] += 1
+        else:
+            items = self._take_mapped(message, matches, answered)
+        # A local time in the hour that repeats may be read differently when it comes again.
+        is_undated = any(not each.time_at or each.time_zone for each, _ in matches)
+        self._deliveries.note(message, items, is_undated=is_undated or bool(answered))
         return items
 
-    def _readings(
-        self,
-        mapping: ReadingMapping,
-        parts: Mapping[str, str],
-        content: Any,
-        arrival_us: int,
-        errors: list[LedgerError],
-    ) -> list[Reading]:
-        """Returns what a mapping takes from a message, oldest first, and adds to `errors`."""
-        readings = []
-        self._clocks.begin_message()
-        for time_us, entry in enumerate(entries_of(mapping, content), arrival_us):
-            self._arrival_us = max(self._arrival_us, time_us)
-            try:
-                readings.append(reading_of(mapping, parts, entry, time_us, self._clocks))
-            except LedgerError as error:
-                errors.append(_with_advice(error))
-        readings.sort(key=lambda each: stated_microseconds(each.time))
-        return readings
+    def _take_unmapped(self, message: Message) -> list[_Item]:
+        topic = message.topic
+        if any(each.match(topic) for each in self._settings.outgoing):
+            self.counts["own"] += 1
+            return []
+        if self._settings.broker.ignores(topic):
+            self.counts["ignored"] += 1
+            return []
+        self.counts["unmapped"] += 1
+        self._report(topic, error := LedgerError(Code.TOPIC_UNMAPPED))
+        if message.retained:  # the broker keeps it, and sends it again at each subscription
+            return []
+        return [unusable_of(topic, message.payload, self._next_arrival_us(), error, ())]
 
-    def _reason_to_skip(self, message: Message, is_mapped: bool, is_undated: bool) -> str | None:
-        if (message.packet_id and not self._deliveries.note(message, is_undated)) or message.copy:
-            return "redelivered"
-        if is_mapped:
-            return "retained" if message.retained else None
-        if any(each.match(message.topic) for each in self._settings.outgoing):
-            return "own"
-        self._report(message.topic, LedgerError(Code.TOPIC_UNMAPPED))
-        return "unmapped"
+    def _take_mapped(
+        self, message: Message, matches: Sequence[Match], answered: Iterable[str]
+    ) -> list[_Item]:
+        topic, payload, arrival_us = message.topic, message.payload, self._next_arrival_us()
+        items: list[_Item] = []
+        errors: list[LedgerError] = []
+        try:
+            items += [answer_of(twin_id, content_of(payload)) for twin_id in answered]
+        except LedgerError as error:
+            errors.append(error)
+        shares = shares_of(matches, topic, payload, arrival_us, self._clocks)
+        for share in shares:
+            items += self._readings(share, message, arrival_us)
+            errors += share.errors
+        self.counts["unreadable" if errors else "stored" if items else "empty"] += 1
+        doubts = []
+        bare = (each for each, _ in matches if each.is_bare())
+        if any(looks_like_code(payload, is_property=not each.series) for each in bare):
+            doubts.append(LedgerError(Code.NUMBER_AMBIGUOUS, excerpt(payload.decode())))
+        if (errors or doubts) and self._may_be_private(matches):
+            errors, doubts = [*map(without_value, errors)], [*map(without_value, doubts)]
+        if errors:
+            items.append(unusable_of(topic, payload, arrival_us, errors[0], shares))
+        self._note_problems(message, errors + doubts)
+        return items
+
+    def _may_be_private(self, matches: Sequence[Match]) -> bool:
+        return self._outbox.has_private_series or any(each.is_private() for each, _ in matches)
+
+    def _readings(self, share: Share, message: Message, arrival_us: int) -> list[Reading]:
+        """Returns what a mapping has taken from a message, oldest first, and notes its times."""
+        if share.readings is None:
+            return []
+        readings = share.oldest_first()
+        last_index = max(share.readings, default=0) + len(share.errors)
+        self._arrival_us = max(self._arrival_us, arrival_us + last_index)
+        if share.match.mapping.optional:
+            self._absences.note(share.match.mapping, has_value=bool(readings))
+        if readings and not message.redelivered:
+            newest = readings[-1]
+            self._clocks.note((newest.twin, newest.name), stated_microseconds(newest.time))
+        return readings
 
     def _next_arrival_us(self) -> int:
         """Returns the time, but never the same twice: equal readings would count as one."""
@@ -314,42 +320,11 @@ class Intake:
         self._problems.report(subject if subject in subjects else "further topics", error)
 
 
-def _without_overridden(matches: list[_Match]) -> list[_Match]:
-    """Leaves out a mapping that gives no plain id, if one with a fixed twin stands in for it."""
-    fixed = {(each.series, each.property) for each, _ in matches if not names_in(each.twin)}
-    return [
-        (each, parts)
-        for each, parts in matches
-        if (each.series, each.property) not in fixed or _is_twin_id(fill(each.twin, parts))
-    ]
-
-
 def _has_prefix(twin: str, prefix: str) -> bool:
     try:
         return escape_twin_id(twin).startswith(escape_prefix(prefix))
     except LedgerError:
         return twin.startswith(prefix)  # the answer is then reported as unreadable
-
-
-def _is_twin_id(text: str) -> bool:
-    try:
-        names.twin_id(text)
-    except LedgerError:
-        return False
-    return True
-
-
-def _without_value(error: LedgerError) -> LedgerError:
-    if error.detail.endswith(" is not a number"):
-        return LedgerError(error.code, "the value is not a number")
-    is_quoted = error.code in (Code.NUMBER_AMBIGUOUS, Code.BAD_VALUE, Code.SAMPLE_TOO_LARGE)
-    return LedgerError(error.code) if is_quoted else error
-
-
-def _with_advice(error: LedgerError) -> LedgerError:
-    if error.code is not Code.BAD_TWIN_ID:
-        return error
-    return LedgerError(error.code, f"{error.detail}; give this topic a mapping with a fixed twin")
 
 
 def _subject(topic: str) -> str:

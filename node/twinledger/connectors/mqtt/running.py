@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -12,6 +12,7 @@ from twinledger.client import Identity, connect
 from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
 from twinledger.connectors import Outbox, Problem
 from twinledger.connectors.metrics import serving_metrics
+from twinledger.connectors.mqtt.contents import reread
 from twinledger.connectors.mqtt.intake import Intake, confirmed_digests
 from twinledger.connectors.mqtt.publishing import Publisher, require_features
 from twinledger.connectors.mqtt.session import Session, open_session
@@ -77,6 +78,7 @@ async def run(
         profile=settings.ledger.profile,
         identity=identity,
         on_problem=on_problem,
+        reread=partial(reread, settings),
         **settings.outbox.options(),
     )
     async with outbox:

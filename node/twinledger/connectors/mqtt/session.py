@@ -25,7 +25,6 @@ WINDOW: Final = 512
 """The most messages that are read and not yet stored. MQTT 5 tells the broker so."""
 
 _INBOX_BYTES_MAX: Final = 8 << 20
-_PACKET_BYTES_MAX: Final = 1 << 20
 _KEEPALIVE_SECONDS: Final = 30
 _ANSWER_SECONDS: Final = 30.0
 _SESSION_FOR_EVER: Final = 0xFFFFFFFF
@@ -152,8 +151,10 @@ class Session:
         options: dict[str, Any] = {}
         if self._broker.version == "5":
             expiry = 0 if self._clean else _SESSION_FOR_EVER
-            limits = {"ReceiveMaximum": WINDOW, "MaximumPacketSize": _PACKET_BYTES_MAX}
-            properties = properties_of(PacketTypes.CONNECT, SessionExpiryInterval=expiry, **limits)
+            # No MaximumPacketSize: the broker would drop a larger message, and tell nobody.
+            properties = properties_of(
+                PacketTypes.CONNECT, SessionExpiryInterval=expiry, ReceiveMaximum=WINDOW
+            )
             options = {"clean_start": self._clean, "properties": properties}
         try:
             host, port = host_and_port(address)

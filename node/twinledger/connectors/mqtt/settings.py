@@ -64,7 +64,9 @@ class BrokerSection(Section):
     username: str | None = None
     password_file: File | None = None
     subscribe: tuple[Topic, ...] = ()
-    """Further topics to listen to, so that those without a mapping are reported."""
+    """Further topics to listen to, so that those without a mapping are kept."""
+    ignore: tuple[Topic, ...] = ()
+    """Topics whose messages are dropped if they have no mapping."""
     retain_available: bool = True
     max_qos: Annotated[Literal[0, 1], BeforeValidator(_qos)] = 1
     """What the broker takes from a publisher. Only with MQTT 5 does it say so itself."""
@@ -76,6 +78,10 @@ class BrokerSection(Section):
         if (self.key and not self.certificate) or (self.password_file and not self.username):
             raise ValueError("key needs a certificate, and password_file a username")
         return self
+
+    def ignores(self, topic: str) -> bool:
+        """Returns whether a topic without a mapping is dropped on purpose."""
+        return any(each.match(topic) is not None for each in self.ignore)
 
 
 class ReadingMapping(PayloadMapping):

@@ -6,6 +6,7 @@ first stores the history from the variable's position up to that value, and then
 later than the position. Positions are stored with the readings, so a crash changes none of this.
 """
 
+import json
 import os
 import time
 from collections import Counter
@@ -16,9 +17,9 @@ from typing import Final, TypeAlias
 from asyncua.ua.status_codes import StatusCodes
 
 from twinledger.client import Value
-from twinledger.connectors import Outbox, Reading
+from twinledger.connectors import Outbox, Reading, Unusable
 from twinledger.connectors.mapping.clocks import JUMP_US
-from twinledger.connectors.opcua.values import Change
+from twinledger.connectors.opcua.values import Change, datetime_of
 from twinledger.connectors.opcua.variables import Cause, Phase, Variable
 from twinledger.connectors.problems import OTHERS
 from twinledger.connectors.readings import Row
@@ -65,7 +66,7 @@ class Intake:
     def __init__(self, outbox: Outbox) -> None:
         self.counts, self.gap_count = Counter(dict.fromkeys(OUTCOMES, 0)), 0
         self._outbox, self._problems = outbox, outbox.problems
-        self._readings: list[Reading] = []
+        self._readings: list[Reading | Unusable] = []
         self._changed: set[Variable] = set()
         self._troubled: set[Variable] = set()
         """The variables whose latest value is not good."""
@@ -195,6 +196,9 @@ class Intake:
             self._troubled.add(variable)
             self._recovered.pop(variable, None)
             self._problems.report(variable.label, change.outcome)
+            is_repeat = variable.phase is not Phase.LIVE and change.time_us == variable.bad_us
+            if change.unusable_text and not is_repeat:
+                self._readings.append(_unusable(variable, change, change.outcome, self.now_us))
             return
         if outcome == "history" and change.time_us < variable.known_us:  # it fills an earlier gap
             self._readings.append(change.outcome)
@@ -267,6 +271,15 @@ class Intake:
             self._problems.resolve(variable.label, quiet_seconds=_QUIET_SECONDS)
         if not self._troubled:
             self._problems.resolve(OTHERS, Code.VALUE_NOT_GOOD, _QUIET_SECONDS)
+
+
+def _unusable(variable: Variable, change: Change, error: LedgerError, now_us: int) -> Unusable:
+    """Returns a value that is no reading as a message, from which a person can read it."""
+    content = {"time": datetime_of(change.time_us).isoformat(), "value": change.unusable_text}
+    mapping = variable.mapping
+    time_us = now_us if error.code is Code.BAD_SAMPLE_TIME else change.time_us
+    samples = [(mapping.twin, mapping.series, time_us)] if mapping.series else []
+    return Unusable(str(mapping.node), now_us, json.dumps(content).encode(), error, samples)
 
 
 def _has_doubtful_time(variable: Variable, change: Change) -> bool:

@@ -1,5 +1,6 @@
 """Turns the server's values into readings, or into the reason why they are none."""
 
+import math
 import struct
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
@@ -59,6 +60,7 @@ class Change(NamedTuple):
         status: Its status code, without the flags.
         follows_overflow: Whether the server has dropped values just before it.
         outcome: The reading, or the reason why there is none. That never quotes the value.
+        unusable_text: A value that the server calls good and that is no reading, as text.
     """
 
     time_us: int
@@ -67,6 +69,7 @@ class Change(NamedTuple):
     status: int
     follows_overflow: bool
     outcome: Reading | LedgerError
+    unusable_text: str = ""
 
     @property
     def is_deletion(self) -> bool:
@@ -91,14 +94,23 @@ def change_of(variable: Variable, data: ua.DataValue, arrival_us: int) -> Change
     time_us = source_us or server_us or arrival_us
     status = data.StatusCode.value if data.StatusCode is not None else 0
     outcome: Reading | LedgerError
+    text = ""
     if status & _MEANING in NO_SUCH_NODE:
         outcome = refusal_of(status)
     elif status & _NOT_GOOD:
         outcome = LedgerError(Code.VALUE_NOT_GOOD, status_name(status))
     else:
-        outcome = _reading(variable, time_us, data.Value or ua.Variant())
+        variant = data.Value or ua.Variant()
+        outcome = _reading(variable, time_us, variant)
+        if isinstance(outcome, LedgerError) and not _is_blank(variant.Value):
+            text = repr(variant.Value)
     overflows = status & _OVERFLOW == _OVERFLOW
-    return Change(time_us, bool(source_us), server_us, status & _MEANING, overflows, outcome)
+    return Change(time_us, bool(source_us), server_us, status & _MEANING, overflows, outcome, text)
+
+
+def _is_blank(value: object) -> bool:
+    """Returns whether a value only says that there is none, as a bad status does."""
+    return value is None or (isinstance(value, float) and not math.isfinite(value))
 
 
 def status_name(status: int) -> str:

@@ -72,9 +72,16 @@ CONNECTORS: dict[Code, Entry] = {
         "and retry uncertain readings only if they are missing.",
         STATE,
     ),
+    Code.SET_ASIDE_FULL: Entry(
+        "The connector has no room to set more aside, so it takes no new readings",
+        "Its status lists what is set aside. Remove the causes and retry that, discard it, or "
+        "raise the outbox's max_rejected_mib. New readings wait at their source, which may drop "
+        "them.",
+        FULL,
+    ),
     Code.READINGS_DISCARDED: Entry(
-        "The outbox has no room for more rejected readings, and discards the oldest",
-        "Remove the causes of the rejections, and retry the readings that are left.",
+        "Kafka has deleted rejected messages",
+        "Check the retention of the topic for rejected messages, and retry those that are left.",
         LOST,
     ),
     # MQTT, and what devices send.
@@ -107,14 +114,16 @@ CONNECTORS: dict[Code, Entry] = {
         LOST,
     ),
     Code.TOPIC_UNMAPPED: Entry(
-        "No mapping fits the topic, so its messages are dropped",
-        "Add [[readings]] for it, or narrow broker.subscribe, and restart the connector.",
+        "No mapping fits the topic, so its messages are set aside",
+        "Add [[readings]] for it, or name it in broker.ignore. Then restart the connector and "
+        "retry them.",
         MISSING,
     ),
     Code.PAYLOAD_UNREADABLE: Entry(
-        "The message cannot be read, and is dropped",
+        "The message cannot be read",
         "Correct the device, or the topic's each_at, value_at, time_at, time_unit or unit_at. If "
-        "the device sends only what has changed, set optional = true.",
+        "the device sends only what has changed, set optional = true. The message is set aside, "
+        "and can be retried after a restart.",
         INVALID,
     ),
     Code.QOS_TOO_LOW: Entry(
@@ -135,9 +144,9 @@ CONNECTORS: dict[Code, Entry] = {
         STATE,
     ),
     Code.READING_LATE: Entry(
-        "A reading was discarded, because its property already has a value that was observed later",
-        "Nothing is left to do after a backlog. If it goes on, check the device's clock. To keep "
-        "every value, record them as a series.",
+        "A reading is set aside, because its property already has a value that was observed later",
+        "No retry records it, so discard such readings if they are from a backlog. If it goes on, "
+        "check the device's clock. To record every value, map it to a series.",
         STATE,
     ),
     Code.TIME_DOUBTFUL: Entry(

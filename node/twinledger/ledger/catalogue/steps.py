@@ -140,6 +140,8 @@ class Step(Enum):
     )
 
     RETRY_READINGS = "connect retry --config CONNECTOR_TOML"
+    LIST_READINGS = "connect list --config CONNECTOR_TOML"
+    DISCARD_READINGS = "connect discard --all --config CONNECTOR_TOML"
 
     NODE_STATUS = "node status --node NODE --profile PROFILE"
     RESTORE = "node restore BACKUP --id NEW_NODE --dir NEW_FOLDER"

@@ -502,7 +502,7 @@ def test_recording_waits_while_rejected_messages_fill_their_topic(plant, admin, 
     assert plant.offsets()[f"{plant.topic}:0"] == 2
     assert plant.command("retry")["rejected"] == 2
     if gives_up:
-        plant.command("kafka", "--move", f"{topic}:0=4")
+        assert plant.command("discard", "--all")["messages"] == 2
         plant.drain()
     plant.client.twins.create(twin)
     plant.command("retry")

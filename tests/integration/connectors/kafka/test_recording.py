@@ -1,6 +1,7 @@
 """Each reading is recorded once, wherever a connector is interrupted."""
 
 import asyncio
+import json
 from itertools import count
 
 import pytest
@@ -48,6 +49,24 @@ def test_a_device_records_public_series_under_protocol_2_and_retries_the_rest(ka
         assert f"{plant.topic}:0@2" in invoke("connect", "status", "--config", plant.file).output
         assert "read 2 of 3" in (done := invoke("connect", "kafka", plant.file, "--check")).output
         assert done.exit_code == 0, done.output
+
+
+@BOTH_KAFKAS
+def test_rejected_messages_are_listed_and_those_of_one_code_are_discarded(plant):
+    def listed():
+        lines = invoke("connect", "list", "--config", plant.file).stdout.splitlines()
+        return {(each["code"], each["payload"]) for each in map(json.loads, lines)}
+
+    plant.configure(pulse="")
+    plant.send(b"{broken")
+    plant.send(b'{"pulse": 2}', key=(late := f"{plant.twin}-late"))
+    plant.drain()
+    assert listed() == {("PAYLOAD_UNREADABLE", "{broken"), ("TWIN_NOT_FOUND", '{"pulse": 2}')}
+    assert plant.command("discard", "--code", "PAYLOAD_UNREADABLE")["messages"] == 1
+    assert listed() == {("TWIN_NOT_FOUND", '{"pulse": 2}')}
+    plant.client.twins.create(late)
+    assert plant.command("retry")["recorded"] == 1
+    assert (plant.values(twin=late), listed()) == ([2], set())
 
 
 @BOTH_KAFKAS

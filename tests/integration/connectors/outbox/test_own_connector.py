@@ -9,7 +9,7 @@ from pathlib import Path
 from tests.support.cli.pages import DOCS, PROGRAM, blocks_of
 from tests.support.nodes.device_plant import values
 from twinledger.client import Cursor, Ledger
-from twinledger.connectors import read_status
+from twinledger.connectors import read_set_aside, read_status
 
 (EXAMPLE,) = (
     each.text for each in blocks_of(DOCS / "connectors/own.md") if each.language == PROGRAM
@@ -67,3 +67,4 @@ def test_the_example_records_each_whole_line_once_through_a_kill(plant, tmp_path
     asyncio.run(run())
     assert (tmp_path / "log").read_text().count("BAD_VALUE") == 1
     assert read_status(tmp_path / "outbox.db").repeats == 0
+    assert [each.payload for each in read_set_aside(tmp_path / "outbox.db")] == [b"broken\n"]

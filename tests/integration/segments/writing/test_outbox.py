@@ -21,7 +21,7 @@ from twinledger.client.internal.writing import Privacy
 from twinledger.client.private_series.transport import SegmentTransport
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import OutcomeUnknown, read_body
-from twinledger.connectors import Kind, Outbox, Reading, private_rows
+from twinledger.connectors import Kind, Outbox, Reading, Unusable, private_rows
 from twinledger.connectors.store import Store
 
 GATEWAY = "clinic/gateway"
@@ -56,8 +56,8 @@ def queue(clinic, path, reading, named):
 def test_a_private_reading_keeps_its_readers_and_shuts_out_earlier_releases(
     site, clinic, twin, path, deliver
 ):
-    assert queue(clinic, path, Reading(twin, "heat", site.now, 1.0), None) == b"TLO1"
-    assert queue(clinic, path, Reading(twin, "pulse", site.now, 1), INSURER) == b"TLO2"
+    queue(clinic, path, Reading(twin, "heat", site.now, 1.0), None)
+    assert queue(clinic, path, Reading(twin, "pulse", site.now, 1), INSURER) == b"TLO3"
     status, _ = deliver(
         Reading(twin, "pulse", site.now, 2), Reading(twin, "pulse", site.now, 3, readers=["all"])
     )
@@ -115,6 +115,23 @@ def test_the_digest_of_a_message_after_an_erasure_is_destroyed(
             return b"".join(each.read_bytes() for each in path.parent.iterdir())
 
     assert SECRET.encode() not in asyncio.run(run())
+
+
+def test_an_erasure_leaves_no_trace_of_the_unusable_messages_that_may_have_its_readings(
+    site, clinic, twin, deliver, path
+):
+    def message(samples):
+        error = LedgerError(Code.PAYLOAD_UNREADABLE)
+        return Unusable("ward", now_us, SECRET.encode() * 1000, error, samples)
+
+    now_us = int(site.now.timestamp()) * 10**6
+    clinic.submit(op.bind_series(twin, ["word"], BOTH))
+    status, stored = deliver(message([(twin, "word", now_us)]), message(None))
+    assert (status.unusable, SECRET.encode() in stored) == (2, True)
+    assert {each.stat().st_mode & 0o777 for each in path.parent.iterdir()} == {0o600}
+    clinic.submit(op.erase_series(twin, ["word"]))
+    status, stored = deliver(Reading(twin, "word", site.now, "w"))
+    assert (status.unusable, SECRET.encode() in stored) == (0, False)
 
 
 def test_a_reading_that_is_older_than_its_retention_is_destroyed(site, twin, deliver):

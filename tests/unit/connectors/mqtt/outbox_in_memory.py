@@ -1,6 +1,6 @@
 """An outbox that keeps in memory what the connector gives it."""
 
-from twinledger.connectors import Problem, Problems, Reading
+from twinledger.connectors import Problem, Problems, Reading, Unusable
 
 
 class OutboxInMemory:
@@ -9,6 +9,7 @@ class OutboxInMemory:
     def __init__(self) -> None:
         self.reports: list[Problem] = []
         self.readings: list[Reading] = []
+        self.unusable: list[Unusable] = []
         self.problems = Problems(self.reports.append)
         self.marks: dict[str, object] = {}
 
@@ -16,5 +17,6 @@ class OutboxInMemory:
         return self.marks.get(key)
 
     async def put(self, readings, marks) -> None:
-        self.readings += readings
+        for each in readings:
+            (self.unusable if isinstance(each, Unusable) else self.readings).append(each)
         self.marks |= marks

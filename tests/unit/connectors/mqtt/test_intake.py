@@ -10,6 +10,7 @@ import pytest
 from tests.unit.connectors.mqtt.outbox_in_memory import OutboxInMemory
 from twinledger.client import Code, LedgerError
 from twinledger.connectors.mqtt import intake
+from twinledger.connectors.mqtt.contents import reread
 from twinledger.connectors.mqtt.intake import Intake
 from twinledger.connectors.mqtt.session import WINDOW, Message
 from twinledger.connectors.mqtt.settings import Settings
@@ -171,3 +172,52 @@ def test_an_erasure_may_delete_only_the_digests_of_confirmed_messages() -> None:
     outbox: Any = stored(Message("bare/t", b"1", 1), Message("bare/t", b"2", 2))
     asyncio.run(outbox.put([], marks={"mqtt/confirmed": 1}))
     assert [*intake.confirmed_digests(outbox, ["mqtt/1", "mqtt/2", "mqtt/count"])] == ["mqtt/1"]
+
+
+def settings_with(*readings: dict[str, Any], **broker: Any) -> Settings:
+    broker |= {"address": "b:1", "client_id": "c"}
+    tables = {"ledger": {"profile": "p"}, "broker": broker, "readings": readings}
+    return Settings.model_validate(tables)
+
+
+@pytest.mark.parametrize(
+    ("topic", "payload", "code"),
+    [
+        ("strange", b"1", Code.TOPIC_UNMAPPED),
+        ("two", b"{broken", Code.PAYLOAD_UNREADABLE),
+        ("bare/t", b"\xff" * 70_000, Code.PAYLOAD_UNREADABLE),
+        ("bare/t", b"NaN", Code.NOT_FINITE),
+        ("bare/ no twin", b"1", Code.BAD_TWIN_ID),
+    ],
+    ids=["unmapped", "broken", "large", "not finite", "no twin"],
+)
+def test_an_unusable_message_is_kept_once_even_if_it_is_redelivered(topic, payload, code):
+    outbox = stored(Message(topic, payload, 7))
+    (kept,) = stored(Message(topic, payload, 7, redelivered=True), after=outbox).unusable
+    assert (kept.source, kept.payload, kept.error.code) == (topic, payload, code)
+
+
+def test_an_ignored_topic_is_dropped_only_if_it_has_no_mapping() -> None:
+    settings = settings_with({"topic": "a/flow", "twin": "t", "series": "s"}, ignore=["a/#"])
+    outbox: Any = OutboxInMemory()
+    messages = [Message(each, b"1", 1) for each in ("a/flow", "a/status", "b/status")]
+    asyncio.run(Intake(settings, outbox).store(messages))
+    assert (len(outbox.readings), [each.source for each in outbox.unusable]) == (1, ["b/status"])
+
+
+def test_a_retry_takes_only_the_readings_that_a_message_has_not_given_with_its_arrival_time():
+    def mapping(series: str, value_at: str) -> dict[str, Any]:
+        return {"topic": "t", "twin": "t", "series": series, "value_at": value_at}
+
+    outbox: Any = OutboxInMemory()
+    settings = settings_with(mapping("a", "a"), mapping("b", "B"), mapping("c", "C"))
+    asyncio.run(Intake(settings, outbox).store([Message("t", b'{"a": 1, "b": 2, "c": 3}', 1)]))
+    (first,), (kept,) = outbox.readings, outbox.unusable
+    assert {name for _, name, _ in kept.samples} == {"a", "b", "c"}
+    mended = mapping("a", "a"), mapping("b", "b")
+    second, kept = reread(settings_with(*mended, mapping("c", "C")), kept)
+    (third,) = reread(settings_with(*mended, mapping("c", "c")), kept)
+    assert [(each.value, each.time) for each in (second, third)] == [
+        (2, first.time),
+        (3, first.time),
+    ]

@@ -515,3 +515,13 @@ def test_outages_and_crashes_within_a_history_lose_and_double_nothing(recorder, 
         if chance.random() < 0.5:
             recorder.restart()
     assert (recorder.values("heat"), recorder.gaps("heat")) == ([*range(1, 91)], [])
+
+
+def test_a_good_value_that_is_no_reading_is_set_aside_once_but_a_blank_is_not(recorder):
+    huge = value(2, number=ua.Variant(2**63, ua.VariantType.UInt64))
+    recorder.receive(1, value(1.5, number=float("nan")), value(1.7, "BadSensorFailure"), huge)
+    recorder.restart()
+    recorder.receive(huge)
+    (kept,) = [each for each in recorder.unusable if each.source.endswith("flow")]
+    assert str(2**63).encode() in kept.payload
+    assert [*kept.samples] == [("pump", "flow", at(2))]

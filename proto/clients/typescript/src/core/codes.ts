@@ -342,6 +342,7 @@ export type Code =
   | "READINGS_DELAYED"
   | "READINGS_STRANDED"
   | "READING_UNCERTAIN"
+  | "SET_ASIDE_FULL"
   | "READINGS_DISCARDED"
   | "BROKER_UNREACHABLE"
   | "BROKER_REFUSED"
@@ -753,17 +754,18 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   READINGS_DELAYED: {"sentence": "Readings are late in reaching the ledger", "nextStep": "If this lasts, check the nodes and the network. The readings wait in the outbox, and are sent as soon as the ledger takes them.", "waitingHelps": true},
   READINGS_STRANDED: {"sentence": "The connector's identity can no longer sign, so readings stay in the outbox", "nextStep": "Admit a new identity, and restart the connector with its key and with the outbox's inherit_from set to the old name."},
   READING_UNCERTAIN: {"sentence": "The nodes no longer know whether these readings were recorded, and this identity cannot read it from their twins' history", "nextStep": "They are set aside. Look for them on the ledger with an identity that may read the twin, and retry uncertain readings only if they are missing."},
-  READINGS_DISCARDED: {"sentence": "The outbox has no room for more rejected readings, and discards the oldest", "nextStep": "Remove the causes of the rejections, and retry the readings that are left."},
+  SET_ASIDE_FULL: {"sentence": "The connector has no room to set more aside, so it takes no new readings", "nextStep": "Its status lists what is set aside. Remove the causes and retry that, discard it, or raise the outbox's max_rejected_mib. New readings wait at their source, which may drop them."},
+  READINGS_DISCARDED: {"sentence": "Kafka has deleted rejected messages", "nextStep": "Check the retention of the topic for rejected messages, and retry those that are left."},
   BROKER_UNREACHABLE: {"sentence": "There is no connection to the MQTT broker", "nextStep": "If this lasts, check the broker, broker.address and broker.tls, and that no other client has the same client_id. The connector keeps trying.", "waitingHelps": true},
   BROKER_REFUSED: {"sentence": "The MQTT broker refuses the connector", "nextStep": "Check the username, the password and the broker's access list; for a broker without MQTT 5, set broker.version. The connector tries a subscription again whenever it connects, and a message after a pause."},
   BROKER_TLS_FAILED: {"sentence": "No encrypted connection to the MQTT broker can be made", "nextStep": "Renew a certificate that has expired; otherwise check broker.ca_file, the host name and this machine's clock. The connector keeps trying, and reads the files anew each time.", "waitingHelps": true},
   BROKER_FORGOT: {"sentence": "The MQTT broker has forgotten the connector, so messages since the last connection are lost", "nextStep": "Turn on the broker's persistence, let it keep sessions for longer, and do not change client_id. The connector has subscribed again."},
-  TOPIC_UNMAPPED: {"sentence": "No mapping fits the topic, so its messages are dropped", "nextStep": "Add [[readings]] for it, or narrow broker.subscribe, and restart the connector."},
-  PAYLOAD_UNREADABLE: {"sentence": "The message cannot be read, and is dropped", "nextStep": "Correct the device, or the topic's each_at, value_at, time_at, time_unit or unit_at. If the device sends only what has changed, set optional = true."},
+  TOPIC_UNMAPPED: {"sentence": "No mapping fits the topic, so its messages are set aside", "nextStep": "Add [[readings]] for it, or name it in broker.ignore. Then restart the connector and retry them."},
+  PAYLOAD_UNREADABLE: {"sentence": "The message cannot be read", "nextStep": "Correct the device, or the topic's each_at, value_at, time_at, time_unit or unit_at. If the device sends only what has changed, set optional = true. The message is set aside, and can be retried after a restart."},
   QOS_TOO_LOW: {"sentence": "The device publishes with QoS 0, so its messages are lost while the connector is away", "nextStep": "Set the device to QoS 1. The messages that do arrive are recorded."},
   MESSAGE_FLOOD: {"sentence": "Messages arrive faster than the connector stores them", "nextStep": "Unless it is catching up after an outage, slow the senders down, or divide the topics among several connectors. Messages wait at the broker until its queue is full.", "waitingHelps": true},
   CLOCK_WENT_BACK: {"sentence": "The time of the readings has jumped back", "nextStep": "Check the device's clock. Its readings are recorded with the times that it gives them."},
-  READING_LATE: {"sentence": "A reading was discarded, because its property already has a value that was observed later", "nextStep": "Nothing is left to do after a backlog. If it goes on, check the device's clock. To keep every value, record them as a series."},
+  READING_LATE: {"sentence": "A reading is set aside, because its property already has a value that was observed later", "nextStep": "No retry records it, so discard such readings if they are from a backlog. If it goes on, check the device's clock. To record every value, map it to a series."},
   TIME_DOUBTFUL: {"sentence": "A reading was recorded, though its time is late, repeated or in 1970", "nextStep": "Check the device's clock, and that only one connector sends its readings. Record values that may arrive late as a series."},
   UNIT_MISMATCH: {"sentence": "A value cannot be converted to the unit that is needed", "nextStep": "Write the value in a unit of the model's quantity. For a table, add --unit COL=UNIT. In a question, choose twins or a period with one kind of unit. For a reading, correct the device's unit, or the connector's; if the model is wrong, migrate the twin and retry the rejected readings."},
   BROKER_LIMITED: {"sentence": "The MQTT broker lacks a feature that publishing relies on", "nextStep": "Turn it on at the broker. To do without it, set broker.retain_available = false or broker.max_qos = 0; a device that is away then misses states or commands."},
