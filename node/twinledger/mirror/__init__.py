@@ -7,6 +7,6 @@ It follows one node and executes no new block, so no query to it can slow consen
 Read in this order: `database` (the tables), `following` (from the node into them), `reading` (from
 them to one identity), `graphs`, `proofs`, `trials` (of rules), `predictions`, `approvals`,
 `alarms`, `causes` (of firings), `bindings` (a twin's rules), `triggers`, `past` (proofs of old
-heights) and `cases`. `lake` has the samples of private series, and `children` starts child
-processes.
+heights) and `cases`. `lake` has the samples of private series, `clock` the ledger's time, and
+`children` starts child processes.
 """

@@ -96,6 +96,7 @@ async def run(
     webhooks_file: Path | None = None,
     access_file: Path | None = None,
     lake: LakeSettings | None = None,
+    series_quota_bytes: int | None = None,
 ) -> None:
     """Runs a mirror until SIGTERM or SIGINT; `on_serving` receives its address.
 
@@ -123,7 +124,7 @@ async def run(
         public = PublicServer(mirror, folder, database_url)
         outputs = partial(_report_outputs, webhooks, access, public)
         parts = [
-            *_following(mirror, folder, database_url, lake),
+            *_following(mirror, folder, database_url, lake, series_quota_bytes),
             server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
             webhooks.run(),
             public.run(),
@@ -156,7 +157,7 @@ async def _open_mirror(
 
 
 def _following(
-    mirror: Mirror, folder: Path, url: str, lake: LakeSettings | None
+    mirror: Mirror, folder: Path, url: str, lake: LakeSettings | None, quota_bytes: int | None
 ) -> list[Coroutine[None, None, object]]:
     """Returns the parts that fill and measure the database and the lake."""
     database, follower = mirror.database, mirror.follower
@@ -164,8 +165,8 @@ def _following(
     return [
         follower.run(),
         GapFiller(database, url, follower.store, follower.tracker).run(),
-        PrivateSamples(database, url, follower).run(),
-        keep_episodes(mirror),
+        PrivateSamples(database, url, follower, quota_bytes).run(),
+        keep_episodes(mirror, quota_bytes),
         *([IcebergTables(database, url, follower, lake).run()] if lake else []),
         SqlRetention(database, follower.store, follower.tracker, keep_us).run(every_seconds),
         keep_measuring(folder, database, follower.tracker),

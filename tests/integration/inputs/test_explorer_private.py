@@ -160,7 +160,7 @@ def test_an_open_page_ends_when_its_readings_expire(rig: Rig, monkeypatch):
     follow(rig)
     with page_of(rig, "nurse", "/twins?q=brief") as page:
         read(page, "72.5")
-        monkeypatch.setattr(rig.mirror, "now_us", lambda: T0 + 5 * DAY_US)
+        monkeypatch.setattr(rig.mirror, "ledger_us", lambda: T0 + 5 * DAY_US)
         page.wait_for(lambda _: "location.reload()" in page.scripts)
 
 

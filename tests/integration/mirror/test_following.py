@@ -24,10 +24,14 @@ from tests.support.servers.postgres import Postgres
 from twinledger.client import Code, Identity, LedgerError, Profile, Role, connect_sync, proofs
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.files import platform
 from twinledger.ledger.heads.checkpoint import head_of
+from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.roots import open_scratch
 from twinledger.mirror.database.versions import checkpoints, upkeep
 from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.following import follower as follower_module
 from twinledger.mirror.following import intake, link
 from twinledger.mirror.following.backlog import Backlog
 from twinledger.mirror.following.follower import Follower
@@ -160,6 +164,24 @@ def test_a_reader_who_was_removed_while_it_was_stopped_gets_no_private_value(
     with followed, closing(Mirror(followed.database, followed.follower)) as mirror:
         (detail,) = followed.run(contents.open_all(mirror, reader.name, [record]))
     assert (detail.value, detail.refusal) == ((None, "NOT_A_READER") if is_removed else (7, None))
+
+
+def test_a_mirror_whose_clock_is_a_year_ahead_goes_by_the_signatures_of_an_idle_ledger(
+    node: SingleNode, monkeypatch: pytest.MonkeyPatch
+):
+    def wrong_us() -> int:
+        return platform.now_us() + 365 * DAY_US
+
+    monkeypatch.setattr(follower_module, "LedgerClock", partial(LedgerClock, own_us=wrong_us))
+    began_us, height = platform.now_us(), create(node, "a")
+    with (
+        mirror_of(node) as followed,
+        closing(Mirror(followed.database, followed.follower)) as mirror,
+    ):
+        followed.reaches(height)
+        followed.until(lambda _: mirror.ledger_us() >= began_us - MINUTE_US)
+        asking = mirror.ask(followed.follower.identity, lambda view: view.visibility.time_us)
+        assert began_us <= followed.run(asking) <= platform.now_us()
 
 
 def test_a_mirror_that_stops_does_not_blame_its_node(node: SingleNode):

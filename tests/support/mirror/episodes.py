@@ -85,9 +85,9 @@ class Watched(Correcting):
         self.restart()
         self.run(op.create_twin("box", model=MODEL))
 
-    def restart(self):
-        write = self.writer.store_episodes
-        self.keepers = Keepers(self.database, self.kept.lake, self.kept.who.identity, write)
+    def restart(self, quota_bytes=None):
+        where = self.database, self.kept.lake, self.kept.who.identity
+        self.keepers = Keepers(*where, self.writer.store_episodes, quota_bytes)
 
     def rebuild(self):
         def forget(store):

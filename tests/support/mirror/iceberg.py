@@ -18,7 +18,7 @@ class Exported:
 
     def start(self):
         where = self.mirrored.database, self.folder, str(self.location), self.member
-        self.exporter = Exporter(*where, self.commit, self.now_us)
+        self.exporter = Exporter(*where, self.commit, self.now_us, self.now_us)
 
     def commit(self, change):
         self.mirrored.writer.commit_lake(change)

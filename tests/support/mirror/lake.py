@@ -92,9 +92,11 @@ class KeptLake:
         self.confirmed, self.waited_us = (0, 0), 0
         self.start()
 
-    def start(self) -> None:
+    def start(self, quota_bytes: int | None = None) -> None:
         where = self.lake.folder, self.mirrored.database, self.who.identity
-        self.keeper = Keeper(*where, self._call, lambda it: self.lake.note(it.head), self.now_us)
+        self.keeper = Keeper(
+            *where, self._call, lambda it: self.lake.note(it.head), self.now_us, quota_bytes
+        )
         self.manifest = self.keeper.work.store.manifest
 
     def now_us(self) -> int:

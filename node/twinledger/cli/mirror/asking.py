@@ -18,6 +18,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.alarms import coverage
+from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.status_file import read_running
@@ -49,7 +50,7 @@ class MirrorReader:
         """Returns ``query(view, *args, **kwargs)``, like `Mirror.ask`, and prints its warnings."""
         # These queries limit their own work.
         with self.database.reading(None) as snapshot, ExitStack() as stack:
-            view = View.open(snapshot, self.identity, time.time_ns() // 1_000)
+            view = View.open(snapshot, self.identity, LedgerClock(self.lake.folder.parent).now_us())
             if view.has_private_series:
                 member = self._lake_head().member or member_of(self.identity)
                 opening = partial(self._open_lake, stack)

@@ -13,8 +13,8 @@ from twinledger.cli.shell.connection import Connection, verified_connection_opti
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_answer, print_warnings, spinner
 from twinledger.client.internal.connection import transport_of
-from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
@@ -92,7 +92,7 @@ def _is_sealed(database: Database, folder: Path, member: str, request: SealReque
         if (read_position(connection).height or 0) < request.height:
             return False
         held_up = None
-        for at, sealed in _unsealed(StoredState(connection), member):
+        for at, sealed in _unsealed(StoredState(connection), member, LedgerClock(folder).now_us()):
             if manifest.head.height < request.height:
                 return False
             for author, retry_us in manifest.run(_SEGMENT, *at, sealed + 1, request.height):
@@ -105,10 +105,10 @@ def _is_sealed(database: Database, folder: Path, member: str, request: SealReque
     return True
 
 
-def _unsealed(state: StoredState, member: str) -> Iterator[tuple[DayId, int]]:
+def _unsealed(state: StoredState, member: str, now_us: int) -> Iterator[tuple[DayId, int]]:
     """Yields a member's days with unsealed segments, each with the number of the sealed ones."""
     for collection in (Collection.decode(raw) for _, raw in state.scan(COLLECTIONS)):
-        first = first_kept_day(collection.keep_days, platform.now_us())
+        first = first_kept_day(collection.keep_days, now_us)
         for day in collection.days if collection.owner == member else ():
             record = find_day(state, collection.id, day) if day >= first else None
             if record and (sealed := sealed_segments(record, member)) < record.segments:
@@ -133,7 +133,8 @@ def lake_status(mirror_folder: Path) -> tuple[LakeReport | None, list[str]]:
     folder = mirror_folder / FOLDER_NAME
     try:
         with lake_errors(folder), closing(Manifest(folder)) as manifest:
-            report = read_report(manifest, platform.now_us()) if folder.exists() else None
+            now_us = LedgerClock(mirror_folder).now_us()
+            report = read_report(manifest, now_us) if folder.exists() else None
             return report, list(warnings_of(manifest))
     except LedgerError as error:
         return None, [error.summary]

@@ -37,7 +37,7 @@ _VARIABLES: Final = {
         *("sign", "keys", "allow-admin-key"),
         *("webhooks", "access-log"),
         *("no-triggers", "copy-when-behind"),
-        *("lake", "lake-every", "sql-keep"),
+        *("lake", "lake-every", "sql-keep", "series-quota-mib"),
     )
 }
 """The variable of each option of `mirror run`. --profile and --devnet have their own."""

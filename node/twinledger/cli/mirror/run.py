@@ -131,6 +131,13 @@ from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RET
     metavar="DAYS",
     help="Let public samples older than this, such as 90d, leave the database for the lake.",
 )
+@rare_option(
+    "--series-quota-mib",
+    type=click.IntRange(0),
+    metavar="MIB",
+    help="The room for the private samples of each other member, and for their alarms."
+    " [default: a quarter of the disk]",
+)
 def run(
     connection: Connection,
     files: Files,
@@ -154,6 +161,7 @@ def run(
     lake: str | None,
     lake_every: int,
     sql_keep: str | None,
+    series_quota_mib: int | None,
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
 
@@ -208,6 +216,8 @@ def run(
     access_file = access_log or (files.folder / ACCESS_FILE if sign else None)
     run_mirror = partial(running.run, webhooks_file=webhooks, access_file=access_file)
     run_mirror = partial(run_mirror, copies_when_behind=copy_when_behind, lake=tables)
+    if series_quota_mib is not None:
+        run_mirror = partial(run_mirror, series_quota_bytes=series_quota_mib << 20)
     asyncio.run(run_mirror(*arguments, sends_triggers=not no_triggers, keys=signing))
 
 

@@ -21,6 +21,7 @@ from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import news, readings, renewals, scans, troubles
 from twinledger.mirror.episodes.alarm_rows import AlarmTable
 from twinledger.mirror.episodes.pieces import END_US
+from twinledger.mirror.episodes.room import Room
 from twinledger.mirror.episodes.roster import Roster
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
@@ -66,12 +67,14 @@ class Keeper:
         head: How far it has come.
         wake_us: When it needs a step without any new block.
         problem: Why some old samples cannot be read, as long as tracks wait for them.
+        room: What limits the private tables.
     """
 
-    def __init__(self, write: Write, *, is_private: bool) -> None:
+    def __init__(self, write: Write, *, is_private: bool, room: Room | None = None) -> None:
         self._write, self._is_private = write, is_private
         self.head, self.wake_us = Head(), END_US
         self.problem: LedgerError | None = None
+        self.room = room
         self._roster: Roster | None = None
         self._checked = Head()
         """The block up to which it has looked for changes of rules and twins."""
@@ -99,6 +102,8 @@ class Keeper:
             roster = self._open(view)
         step = _Step(replace(view, height=self.head.height), self.head, heard_us)
         self._check_twins(view, roster)
+        if self.room:
+            self.room.measure(view, self._reading)
         goal = step.head.height if roster.urgent or roster.writes else self._goal(view, roster)
         if not (roster.urgent or roster.writes) and goal >= step.head.height:
             if not self._owes_turn:
@@ -219,7 +224,7 @@ class Keeper:
             new = [it for it in every if it[3] <= last] if last else every
             if track.is_sealed or (every and not new):
                 continue
-            if time.monotonic() < until_s:
+            if time.monotonic() < until_s and not self._is_full(track):
                 step.scanned += scans.go_on(roster, track, new, now_us)
             else:
                 scans.put_off(roster, track, new)
@@ -227,6 +232,8 @@ class Keeper:
     def _work_off(self, step: _Step, roster: Roster) -> None:
         """Gives some tracks a turn: first those whose newest readings wait."""
         now_us = step.head.time_us
+        for track in filter(self._is_full, roster.busy):
+            track.retry_us = now_us + MINUTE_US
         ready = [it for it in roster.begun(step.head.height) if it.retry_us <= now_us]
         self._turns += 1
         first = [it for it in ready if not it.scanners] if self._turns % _TURNS else []
@@ -246,6 +253,9 @@ class Keeper:
             self.problem = LedgerError(error.code, error.detail)
             for track in tracks:
                 track.retry_us = now_us + MINUTE_US
+
+    def _is_full(self, track: Track) -> bool:
+        return self.room is not None and self.room.is_full(track.twin_id)
 
     def _has_results(self, step: _Step, roster: Roster) -> bool:
         block_hash = _block_hash(step.view, step.head.height)

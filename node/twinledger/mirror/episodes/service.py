@@ -14,9 +14,11 @@ from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.episodes.keeper import Keeper, Write
+from twinledger.mirror.episodes.room import Room
 from twinledger.mirror.episodes.roster import TRACKS_MAX
 from twinledger.mirror.episodes.stores import report_of, write_private
 from twinledger.mirror.lake.engine import missing_library
+from twinledger.mirror.lake.holding import series_quota_bytes
 from twinledger.mirror.lake.snapshot import Lake
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import LakeAccess, View
@@ -33,11 +35,20 @@ class Keepers:
     """The public and the private keeper of one mirror."""
 
     def __init__(
-        self, database: Database, lake: Lake, identity: IdentityName, write: Write
+        self,
+        database: Database,
+        lake: Lake,
+        identity: IdentityName,
+        write: Write,
+        quota_bytes: int | None = None,
     ) -> None:
-        """`identity` is the mirror's own, and `write` is for its database."""
+        """`identity` is the mirror's own, and `write` is for its database.
+
+        `quota_bytes` is the room for each other member; by default a quarter of the disk.
+        """
         self._database, self._lake, self._identity = database, lake, identity
-        private = Keeper(partial(write_private, lake.folder.parent), is_private=True)
+        room = Room(member_of(identity), series_quota_bytes(lake.folder.parent, quota_bytes))
+        private = Keeper(partial(write_private, lake.folder.parent), is_private=True, room=room)
         self.both = Keeper(write, is_private=False), private
 
     def step(self, keeper: Keeper, now_us: int, heard_us: int = 0, *, lags: bool = False) -> bool:
@@ -54,11 +65,11 @@ class Keepers:
             return keeper.step(view, 0 if lags else now_us, heard_us)
 
 
-async def keep_episodes(mirror: Mirror) -> NoReturn:
+async def keep_episodes(mirror: Mirror, quota_bytes: int | None = None) -> NoReturn:
     """Runs until it is cancelled."""
     follower, problems = mirror.follower, dict[Keeper, str]()
     write = follower.store.store_episodes
-    keepers = Keepers(mirror.database, follower.lake, follower.identity, write)
+    keepers = Keepers(mirror.database, follower.lake, follower.identity, write, quota_bytes)
     with ThreadPoolExecutor(1, thread_name_prefix="episodes") as thread:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(_keep(mirror, keepers, keepers.both[1], thread, problems))
@@ -77,8 +88,10 @@ async def _keep(
         await follower.tracker.wait_beyond(-1)
         progress, lake_head = follower.progress, follower.lake.head
         is_in_touch = progress.caught_up and progress.node and not progress.error
-        now_us, lags = mirror.now_us(), bool(progress.lag or not is_in_touch)
-        heard_us, began_s = (heard_us or now_us) if is_in_touch else None, time.monotonic()
+        now_us, lags = mirror.ledger_us(), bool(progress.lag or not is_in_touch)
+        # A node serves no mirror whose clock is wrong, whereas its first head may be an old one.
+        heard_us = (heard_us or max(now_us, mirror.now_us())) if is_in_touch else None
+        began_s = time.monotonic()
         try:
             step = thread.submit(keepers.step, keeper, now_us, heard_us or now_us, lags=lags)
             has_more, error = await asyncio.wrap_future(step), keeper.problem
@@ -97,7 +110,7 @@ async def _keep(
         follower.tracker.note_episodes(report_of(heads, next(iter(problems.values()), None)))
         await asyncio.sleep(rest_s if has_more else _REST_SECONDS)
         if not has_more:
-            due_s = (keeper.wake_us - mirror.now_us()) / SECOND_US
+            due_s = (keeper.wake_us - mirror.ledger_us()) / SECOND_US
             with suppress(TimeoutError):  # while it lags, its clock stands still
                 async with asyncio.timeout(_LAGGING_SECONDS if lags else min(due_s, _IDLE_SECONDS)):
                     if keeper.needs_lake:
@@ -118,6 +131,12 @@ def _without_values(raised: Exception) -> LedgerError:
 def _problem(keeper: Keeper, error: LedgerError | None) -> str | None:
     if error and error.code is not Code.MIRROR_NOT_READY:
         return f"Cannot check alarms against the readings: {error.summary}"
+    if keeper.room and keeper.room.full_members:
+        members = ", ".join(sorted(keeper.room.full_members))
+        return (
+            f"The private readings of {members} are not checked: their alarms have reached the"
+            " quota. Start the mirror with a greater --series-quota-mib."
+        )
     if keeper.crowded:
         return (
             f"The readings of some twins are not checked: a mirror keeps at most {TRACKS_MAX:,}"

@@ -42,7 +42,7 @@ class Track:
         scanners: By `as_recorded`, those that stand at the last reading.
         idle_wake_us: When a scanner that was given up would have woken.
         prefixes: The sum of the first pieces of an episode that goes on, by `as_recorded`.
-        retry_us: Until when it rests, because old samples could not be read.
+        retry_us: Until when it rests, because old samples could not be read, or for lack of room.
         terms_digest: Of the earlier terms that it has gone through. Its row has it in `sources`.
         earlier_terms: The blocks of those that had its version.
         next_term_height: The block with which the next term begins, or 0. It reads no later one.

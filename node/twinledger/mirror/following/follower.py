@@ -8,14 +8,17 @@ still reports on its node and fetches proofs, and while the node is down it serv
 import asyncio
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
+from statistics import median_low
 from typing import Final, NoReturn
 
-from twinledger.client import Ledger
+from twinledger.client import Ledger, proofs
 from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
+from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.names import IdentityName
+from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.catching_up import CatchUp
 from twinledger.mirror.following.intake import BlockIntake
@@ -25,6 +28,7 @@ from twinledger.mirror.following.storing import Store
 from twinledger.mirror.lake.snapshot import Lake
 
 _STATUS_SECONDS: Final = 2.0
+_TIME_SECONDS: Final = 30.0
 _PAUSE_SECONDS_MIN: Final = 0.1
 _PAUSE_SECONDS_MAX: Final = 3.0
 _LASTING_PAUSE_SECONDS_MAX: Final = 60.0
@@ -42,6 +46,7 @@ class Follower:
         identity: The name of the mirror's own identity.
         store: The database's one writer, which also takes replayed blocks.
         lake: The private samples that its member holds.
+        clock: The ledger's time.
         tracker: Keeps its progress, to which the replay adds its own.
     """
 
@@ -60,6 +65,7 @@ class Follower:
         self.tracker: Tracker = Tracker()
         self.store: Store = Store(database, self.chain_id, self.tracker.note_position)
         self.lake: Lake = Lake(database, folder)
+        self.clock: LedgerClock = LedgerClock(folder)
         self._ledger: Ledger | None = None
         self._has_tried = asyncio.Event()
         self._is_stopping = False
@@ -151,6 +157,7 @@ class Follower:
     async def _follow(self) -> NoReturn:
         try:
             async with asyncio.TaskGroup() as lingering:
+                lingering.create_task(self._keep_saving_time())
                 while True:
                     self._end_if_stopping()
                     await self._use_node(lingering)
@@ -173,6 +180,7 @@ class Follower:
                 async with asyncio.TaskGroup() as tasks:
                     tasks.create_task(self._watch(ledger))
                     tasks.create_task(self._keep_taking(ledger))
+                    tasks.create_task(self._keep_time(ledger))
             except (LedgerError, ExceptionGroup) as error:
                 self._fail(error)
             finally:
@@ -187,6 +195,30 @@ class Follower:
             await self._link.learn(ledger)
             await asyncio.sleep(_STATUS_SECONDS)
             self.tracker.note_node(await ledger.status())
+
+    async def _keep_time(self, ledger: Ledger) -> NoReturn:
+        """Notes when the members have last signed the head, which they do without blocks too."""
+        while True:
+            with suppress(LedgerError):  # `BlockIntake` reports a node that proves no head
+                signers = (await ledger.prove(proofs.head())).proven.signers
+                was_behind = self.clock.is_behind_own_clock
+                # Half of the signers cannot raise this one.
+                self.clock.note(median_low(seconds for _, seconds in signers) * SECOND_US)
+                if was_behind and not self.clock.is_behind_own_clock:
+                    self._save_time()
+            await asyncio.sleep(
+                _STATUS_SECONDS if self.clock.is_behind_own_clock else _TIME_SECONDS
+            )
+            self._end_if_stopping()
+
+    async def _keep_saving_time(self) -> NoReturn:
+        while True:
+            await asyncio.sleep(_TIME_SECONDS)
+            self._save_time()
+
+    def _save_time(self) -> None:
+        with suppress(OSError):  # the time runs on in each process, and the disk has its own alarm
+            self.clock.save()
 
     async def _keep_taking(self, ledger: Ledger) -> NoReturn:
         while True:

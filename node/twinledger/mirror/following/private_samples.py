@@ -40,7 +40,15 @@ _logger = logging.getLogger(__name__)
 class PrivateSamples:
     """Keeps a follower's lake up with its database. No failure of it ends the mirror."""
 
-    def __init__(self, database: Database, database_url: str, follower: Follower) -> None:
+    def __init__(
+        self,
+        database: Database,
+        database_url: str,
+        follower: Follower,
+        quota_bytes: int | None = None,
+    ) -> None:
+        """`quota_bytes` is the room for each other member; by default a quarter of the disk."""
+        self._quota_bytes = quota_bytes
         self._database, self._url, self._follower = database, database_url, follower
         self._lake = follower.lake
 
@@ -94,7 +102,8 @@ class PrivateSamples:
         name = messages.mirror_name(self._lake.folder.parent)  # in a thread it could be made twice
         calls = NodeCalls(self._client, lambda: follower.progress.caught_up, name, rate)
         async with children.running("lake", ["-m", _MODULE], niceness=_NICENESS) as child:
-            child.writer.write(framed(Start(self._url, self._lake.folder, follower.identity)))
+            start = Start(self._url, self._lake.folder, follower.identity, self._quota_bytes)
+            child.writer.write(framed(start))
             tasks: set[asyncio.Task[None]] = {asyncio.create_task(self._announce_blocks(child))}
             try:
                 while True:

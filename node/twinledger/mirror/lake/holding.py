@@ -1,6 +1,8 @@
-"""Looks up which bindings a lake must destroy, and whether its blocks are still on the chain."""
+"""Looks up what a lake may hold, and whether its blocks are still on the chain."""
 
+import shutil
 from collections.abc import Iterator
+from pathlib import Path
 
 from sqlalchemy import Connection, select
 
@@ -32,3 +34,8 @@ def is_on_chain(connection: Connection, head: Head) -> bool:
     blocks = schema.blocks.c
     query = select(blocks.hash).where(blocks.height == head.block_height)
     return not head.block_hash or connection.scalar(query) == head.block_hash
+
+
+def series_quota_bytes(folder: Path, configured: int | None) -> int:
+    """Returns the room for one other member: by default a quarter of the disk, as at a node."""
+    return shutil.disk_usage(folder).total // 4 if configured is None else configured

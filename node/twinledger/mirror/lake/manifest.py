@@ -18,6 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.failures import file_error
 from twinledger.segments.leaves import Omission
 from twinledger.twins.private.days import Seal, SegmentEntry, chain_links
+from twinledger.twins.private.keys import ROOT_BYTES
 
 FOLDER_NAME: Final = "lake"
 FILE_NAME: Final = "manifest.db"
@@ -28,7 +29,17 @@ SUMMARIZED: Final = 1 << 31
 """Set in the hours of an omission that stands for many, with samples that count between them."""
 OF_DAY: Final = "collection = ? AND day = ?"
 
-_TABLES: Final = """
+COMMITS_MAX: Final = 2
+"""How often the lake takes in one root on a day. A writer's own retry can commit it twice."""
+_ROOT: Final = f"substr(entry, 1, {ROOT_BYTES})"
+_CHARGES: Final = """CREATE TABLE charges (
+    collection, day, member, weight, PRIMARY KEY (collection, day, member)
+) WITHOUT ROWID"""
+_BY_ROOT: Final = f"CREATE INDEX segments_by_root ON segments (collection, day, {_ROOT})"
+_ROW_WEIGHT: Final = 64
+"""About the bytes of a sample's row in memory."""
+
+_TABLES: Final = f"""
 BEGIN;
 CREATE TABLE lake (version, height, block_height, block_hash, member);
 INSERT INTO lake VALUES (0, 0, 0, '', '');
@@ -58,7 +69,9 @@ CREATE TABLE loans (
     collection, day, seal, root, is_foreign, first_segment, last_segment, first_key, last_key
 );
 CREATE INDEX loans_by_day ON loans (collection, day);
-PRAGMA user_version = 2;
+{_CHARGES};
+{_BY_ROOT};
+PRAGMA user_version = 3;
 COMMIT;
 """
 _LOANS_OF_VERSION_1: Final = f"""SELECT collection, day, source_seal AS seal, x'' AS root,
@@ -71,7 +84,21 @@ def _add_loans(database: sqlite3.Connection, _progress: Progress) -> None:
     database.execute("CREATE INDEX loans_by_day ON loans (collection, day)")
 
 
-FORMAT: Final = Format(1, (Migration("it notes what came from each seal", _add_loans, True),))
+def _add_charges(database: sqlite3.Connection, _progress: Progress) -> None:
+    """The rows that the lake has already count against nobody's quota."""
+    database.execute(_CHARGES)
+    database.execute(_BY_ROOT)
+    weights = f"SELECT collection, day, '', sum(rows) * {_ROW_WEIGHT} FROM files GROUP BY 1, 2"
+    database.execute(f"INSERT INTO charges {weights}")
+
+
+FORMAT: Final = Format(
+    1,
+    (
+        Migration("it notes what came from each seal", _add_loans, True),
+        Migration("it notes the room that each member's samples take", _add_charges, True),
+    ),
+)
 VERSION: Final = FORMAT.version
 
 
@@ -328,6 +355,13 @@ class Manifest:
         """Returns a segment's entry, or raises MALFORMED."""
         raw = self.value(f"SELECT entry FROM segments WHERE {OF_DAY} AND number = ?", *at, number)
         return SegmentEntry.decode(number, raw or b"")
+
+    def is_repeat(self, at: DayId, number: int) -> bool:
+        """Returns whether a segment's root was committed so often before that it is left out."""
+        root = f"SELECT {_ROOT} FROM segments WHERE {OF_DAY} AND number = ?"
+        earlier = f"""SELECT 1 FROM segments INDEXED BY segments_by_root
+            WHERE {OF_DAY} AND {_ROOT} = ? AND number < ? LIMIT {COMMITS_MAX}"""
+        return len(self.run(earlier, *at, self.value(root, *at, number), number)) == COMMITS_MAX
 
     def omissions(self, at: DayId, condition: str, *parameters: object) -> list[Omission]:
         """Returns those omissions of a day that meet a condition."""

@@ -26,6 +26,7 @@ class Start(NamedTuple):
     database_url: str
     folder: Path
     identity: IdentityName
+    quota_bytes: int | None
 
 
 class Call(NamedTuple):

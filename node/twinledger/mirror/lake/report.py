@@ -11,6 +11,13 @@ from twinledger.mirror.lake.manifest import MISSING, UNDONE, DayId, Kind, Manife
 from twinledger.proofs.wording.phrases import plural
 
 _LISTED_MAX: Final = 10
+_OMITTED: Final = f"""
+    SELECT o.collection, o.day AS day, o.author, code, code = '{MISSING}' AND retry_us IS NULL,
+        count(DISTINCT segment)
+    FROM omissions o JOIN segments s
+        ON (s.collection, s.day, s.number) = (o.collection, o.day, o.segment)
+    WHERE code != '{UNDONE}' GROUP BY 1, 2, 3, 4, 5"""
+"""The lake goes on asking for every missing segment but a repeat."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,11 +77,13 @@ def day_text(at: DayId) -> str:
 def warnings_of(manifest: Manifest) -> Iterator[str]:
     """Yields sentences on the newest omissions, by author, and on disputes and borrowed days."""
     newest = f"ORDER BY day DESC LIMIT {_LISTED_MAX}"
-    for collection, day, author, code, count in manifest.run(
-        "SELECT collection, day, author, code, count(DISTINCT segment) FROM omissions "
-        f"WHERE code != '{UNDONE}' GROUP BY 1, 2, 3, 4 {newest}"
-    ):
-        fate = "have not arrived" if code == MISSING else f"were refused with {excerpt(code)}"
+    for collection, day, author, code, is_repeat, count in manifest.run(f"{_OMITTED} {newest}"):
+        if code != MISSING:
+            fate = f"were refused with {excerpt(code)}"
+        elif is_repeat:
+            fate = "are left out, as they repeat a segment that was committed twice already"
+        else:
+            fate = "have not arrived"
         where = day_text(DayId(collection, day))
         yield f"Samples in {plural(count, 'segment')} by {author} {fate}: {where}."
     if manifest.value("SELECT 1 FROM omissions WHERE code = ? LIMIT 1", UNDONE):

@@ -122,4 +122,4 @@ class _Job:
             self.stage = Stage(name, done, total)
 
         with mirror.database.reading(TIME_LIMIT_S) as connection:
-            return work(View.open(connection, identity, mirror.now_us()), progress)
+            return work(View.open(connection, identity, mirror.ledger_us()), progress)

@@ -89,7 +89,7 @@ def blamed_on_lag(question: Question, error: LedgerError) -> LedgerError:
 
 async def _from_archive(mirror: Mirror, identity: str, question: Question) -> Proof:
     def prove(view: View, progress: OnProgress) -> Proof:
-        own = View.open(view.connection, mirror.follower.identity, mirror.now_us())
+        own = View.open(view.connection, mirror.follower.identity, mirror.ledger_us())
         return PermittedProver(own, progress).prove(question)
 
     return await jobs.run(mirror, identity, prove)

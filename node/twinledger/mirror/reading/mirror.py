@@ -63,7 +63,8 @@ class Mirror:
         database: Its database.
         follower: Its connection to the node.
         member: The member that runs it.
-        now_us: Returns the time at which identities and rules expire.
+        now_us: Returns this machine's time, by which logins and tokens expire.
+        ledger_us: Returns the ledger's time, by which all else does.
         alarm_sequences: They change whenever an alarm does, also without a block.
         submissions: The turns at passing a transaction to the node, and waiting for its outcome.
         large_writes: The turns at a plain write with much JSON.
@@ -74,11 +75,13 @@ class Mirror:
     """
 
     def __init__(
-        self, database: Database, follower: Follower, now_us: Callable[[], int] = platform.now_us
+        self, database: Database, follower: Follower, now_us: Callable[[], int] | None = None
     ) -> None:
+        """`now_us` replaces both clocks."""
         self.database = database
         self.follower = follower
-        self.now_us = now_us
+        self.now_us = now_us or platform.now_us
+        self.ledger_us = now_us or follower.clock.now_us
         self.alarm_sequences: tuple[int, ...] = ()
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="question")
         self._closed = False
@@ -132,7 +135,7 @@ class Mirror:
                 opening = partial(self._open_lake, loop, stack)
                 folder = self.follower.lake.folder.parent
                 lake = LakeAccess(self.member, opening, not missing_library(), folder)
-                view = View.open(connection, identity, self.now_us(), lake)
+                view = View.open(connection, identity, self.ledger_us(), lake)
                 if view.has_private_series and _may_exist(self.follower.lake.folder):
                     hidden_parameters.hide(connection)  # they may come from an earlier answer
                 return query(view if height is None else view.at(height), *args, **kwargs)

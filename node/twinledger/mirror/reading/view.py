@@ -91,6 +91,8 @@ class View:
     ) -> Self:
         """Returns an identity's view of the newest height. Read nothing before it.
 
+        `now_us` is the ledger's time, as a `LedgerClock` tells it.
+
         Raises:
             LedgerError: MIRROR_NOT_READY, IDENTITY_NOT_FOUND, IDENTITY_REVOKED or
                 IDENTITY_NOT_VALID.

@@ -202,7 +202,7 @@ class Visit:
         progress = self.mirror.follower.progress
         node = progress.node and (progress.node.leader_id, progress.node.warnings)
         # Private samples expire at midnight, without a block.
-        lake = self.mirror.follower.lake.head.version, self.mirror.now_us() // DAY_US
+        lake = self.mirror.follower.lake.head.version, self.mirror.ledger_us() // DAY_US
         alarms = progress.episodes, self.mirror.alarm_sequences
         return progress.height, progress.history_height, progress.phase, node, lake, alarms
 

@@ -17,7 +17,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import SECOND_US
@@ -115,7 +114,7 @@ class Editions:
         database: Database,
         identity: str,
         prove: Prove,
-        now_us: Callable[[], int] = platform.now_us,
+        now_us: Callable[[], int],
     ) -> None:
         """`identity` is the mirror's."""
         self._database, self._identity, self._prove, self._now_us = (

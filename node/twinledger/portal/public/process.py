@@ -16,6 +16,7 @@ from typing import Any, Final, NoReturn
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 from twinledger.mirror import children
+from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.portal.public import routes, settings
 from twinledger.portal.public.channel import LINE_BYTES_MAX, Channel
@@ -31,7 +32,8 @@ class _Server:
     def __init__(self, channel: Channel, start: Mapping[str, Any], database: Database) -> None:
         self._channel, self._path = channel, Path(start["folder"]) / settings.FILE_NAME
         self._owner = start["chain_id"], member_of(start["identity"])
-        self._editions = Editions(database, start["identity"], self._prove)
+        clock = LedgerClock(Path(start["folder"]))
+        self._editions = Editions(database, start["identity"], self._prove, clock.now_us)
         self._questions = deque[asyncio.Future[dict[str, Any]]]()
 
     async def listen_to_mirror(self) -> None:

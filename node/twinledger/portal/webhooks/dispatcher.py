@@ -49,7 +49,7 @@ class Dispatcher:
         self._started_us = mirror.now_us()
         self._mirror = Surroundings(
             *(mirror.database, mirror.follower.chain_id, lambda: mirror.follower.progress),
-            *(mirror.now_us, folder / CURSORS_FOLDER, ThreadPoolExecutor(_READERS, "webhook")),
+            *(mirror.ledger_us, folder / CURSORS_FOLDER, ThreadPoolExecutor(_READERS, "webhook")),
             url=url,
             member=mirror.member,
             lake=mirror.follower.lake,

@@ -40,13 +40,18 @@ def borrow(site, kept):
 
 def migrate(site, kept):
     answer = kept.values(), doubts(site, kept)
-    for statement in ("DROP TABLE loans", "PRAGMA user_version = 1"):
+    for statement in (
+        "DROP TABLE loans",
+        "DROP TABLE charges",
+        "DROP INDEX segments_by_root",
+        "PRAGMA user_version = 1",
+    ):
         kept.manifest.run(statement)
     kept.keeper.close()
     assert (kept.values(), doubts(site, kept)) == answer
     kept.start()
     assert (kept.values(), doubts(site, kept)) == answer
-    assert kept.manifest.value("PRAGMA user_version") == 2
+    assert kept.manifest.value("PRAGMA user_version") == 3
 
 
 @pytest.mark.parametrize("event", ["nothing", "a dispute", "another false seal"])

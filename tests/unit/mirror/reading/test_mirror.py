@@ -62,7 +62,7 @@ def test_a_mirror_that_has_caught_up_is_not_ready_while_its_database_is_down(mir
         follower = SimpleNamespace(
             identity="utility/admin", lake=NO_LAKE, progress=Progress(caught_up=caught_up)
         )
-        with closing(Mirror(database, cast("Any", follower))) as mirror:
+        with closing(Mirror(database, cast("Any", follower), lambda: START_US)) as mirror:
             asyncio.run(mirror.require_ready())
 
     require_ready(mirrored.database, caught_up=True)
@@ -77,7 +77,7 @@ def test_only_a_mirror_that_executes_missed_blocks_says_that_it_catches_up(mirro
     def refusal() -> str:
         follower: Any = SimpleNamespace(identity="utility/admin", progress=tracker.progress)
         with (
-            closing(Mirror(mirrored.database, follower)) as mirror,
+            closing(Mirror(mirrored.database, follower, lambda: START_US)) as mirror,
             pytest.raises(LedgerError) as it,
         ):
             asyncio.run(mirror.require_ready())
@@ -132,7 +132,7 @@ def test_a_flood_of_one_identity_is_refused_and_leaves_a_thread_for_others(
 
 
 def test_a_question_to_a_stopped_mirror_is_refused_and_is_no_fault(mirrored: Mirrored):
-    mirror = Mirror(mirrored.database, NO_FOLLOWER)
+    mirror = Mirror(mirrored.database, NO_FOLLOWER, lambda: START_US)
     mirror.close()
     with refused(Code.STOPPING):
         asyncio.run(mirror.ask(GUEST, twins.count))
@@ -146,5 +146,5 @@ def test_the_identities_of_another_member_cannot_take_all_live_streams(mirrored:
         for number in range(64):
             await mirror.streams.take(f"utility/device-{number}")
 
-    with closing(Mirror(mirrored.database, NO_FOLLOWER)) as mirror:
+    with closing(Mirror(mirrored.database, NO_FOLLOWER, lambda: START_US)) as mirror:
         asyncio.run(run(mirror))

@@ -276,7 +276,11 @@ def mirror_of(scene):
         progress = property(lambda _: scene.progress())
 
     return SimpleNamespace(
-        database=scene.mirrored.database, follower=Following(), now_us=scene.now_us, member=""
+        database=scene.mirrored.database,
+        follower=Following(),
+        now_us=scene.now_us,
+        ledger_us=scene.now_us,
+        member="",
     )
 
 

@@ -14,6 +14,7 @@ import pyarrow as pa
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.children import socket_to_mirror
+from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import Commit
 from twinledger.mirror.iceberg.exporting.exporter import Exporter
@@ -42,7 +43,9 @@ def _main() -> NoReturn:
     threading.Thread(target=listen, daemon=True).start()
     pa.set_cpu_count(1)
     url, folder, location, member, every_seconds = received.get()
-    exporter = Exporter(Database.open(url), folder, location, member, commit)
+    exporter = Exporter(
+        Database.open(url), folder, location, member, commit, LedgerClock(folder).now_us
+    )
     retry_seconds = _LOOK_SECONDS
     while True:
         is_busy = exporter.step()

@@ -27,13 +27,17 @@ _RETRIES: Final = 2
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """The mirror and its store. `uncommitted` has the files that no snapshot has ever named."""
+    """The mirror and its store. `uncommitted` has the files that no snapshot has ever named.
+
+    Snapshots are dated by this machine's `clock_us`, and samples expire by `ledger_us`.
+    """
 
     database: Database
     folder: Path
     store: Store
     commit: Callable[[Commit], None]
     clock_us: Callable[[], int]
+    ledger_us: Callable[[], int]
     uncommitted: set[str] = field(default_factory=set)
 
     @contextmanager

@@ -42,10 +42,11 @@ class Exporter:
         location: str,
         member: MemberName,
         commit: Callable[[Commit], None],
+        ledger_us: Callable[[], int],
         clock_us: Callable[[], int] = platform.now_us,
     ) -> None:
         self.errors: list[LedgerError] = []
-        self._site = Site(database, folder, open_store(location), self._commit, clock_us)
+        self._site = Site(database, folder, open_store(location), self._commit, clock_us, ledger_us)
         self._location, self._member, self._send = location, member, commit
         self._state: LakeState | None = None
         self._private: PrivateExport | None = None

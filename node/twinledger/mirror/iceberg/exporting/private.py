@@ -52,7 +52,7 @@ class PrivateExport:
             return paths.exists(self._folder) and self._purge(manifest) != Purge.load(self._folder)
 
     def _purge(self, manifest: Manifest) -> Purge:
-        return Purge(erasure_mark(manifest), (self._site.clock_us() // DAY_US + 1) * DAY_US - 1)
+        return Purge(erasure_mark(manifest), (self._site.ledger_us() // DAY_US + 1) * DAY_US - 1)
 
     def export(self, draft: Draft) -> bool:
         """Commits one turn's work, and returns whether more is ready."""

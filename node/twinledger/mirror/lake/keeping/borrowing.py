@@ -1,7 +1,7 @@
 """Takes from a day's seal those segments that the node no longer has."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache, partial
 from typing import Final
 
@@ -51,15 +51,23 @@ def may_borrow(work: Work, at: DayId, seal: Seal) -> bool:
         FROM segments WHERE {OF_DAY} AND number <= ?"""
     (counts,) = work.store.manifest.run(query, *at, seal.segments)
     listed, tried, missing, missed_us, is_unasked = counts  # for a part that was just given back
-    if listed < seal.segments or is_unasked or not missing or is_discredited(seal, work.member):
+    if listed < seal.segments or is_unasked or is_discredited(seal, work.member):
         return False
-    if work.member in seal.vouchers or missing == tried >= min(listed, CALLS_MAX):
+    if work.member in seal.vouchers:
+        return True
+    if not missing:  # repeats are not asked for, so the lake lacks nothing else
+        return False
+    if missing == tried >= min(listed, CALLS_MAX):
         return True
     return bool(tried == listed and work.now_us - missed_us >= _FOREIGN_WAIT_US)
 
 
 def borrow(work: Work, at: DayId, seal: Seal) -> None:
-    """Adds what a seal has, and the lake lacks. Raises BAD_SEGMENT if it is plainly false."""
+    """Adds what a seal has, and the lake lacks.
+
+    Raises:
+        LedgerError: BAD_SEGMENT if it is plainly false; CONTENT_QUOTA.
+    """
     work.borrowed = at
     try:
         with fetched(work, at, seal) as copy:
@@ -89,10 +97,30 @@ class _Borrowing:
         self._judge = Judge(copy.at.collection)
         self._omissions: list[Omission] = []
         self._corrections: list[File] = []
+        self._sealer, self._weight = member_of(copy.seal.sealer), 0
+        self._room_bytes = None
+        if self._is_foreign:  # the own member has vouched only for what fitted into a lake
+            self._room_bytes = copy.work.quotas.room_bytes(self._sealer, copy.work.now_us)
+
+    def _use_room(self, size: int) -> None:
+        if self._room_bytes is not None:
+            self._room_bytes -= size
+            if self._room_bytes <= 0:
+                message = f"It exceeds the room for {self._sealer}, which --series-quota-mib sets."
+                raise LedgerError(Code.CONTENT_QUOTA, message=message)
+
+    def _write(self, kind: Kind, tables: Iterable[pa.Table]) -> list[File]:
+        def weighed() -> Iterator[pa.Table]:
+            for table in tables:
+                self._weight += table.nbytes
+                yield table
+
+        return self._work.store.write(kind, self._at, weighed(), lambda it: self._use_room(it.size))
 
     def run(self) -> None:
         work, at, store, seal = self._work, self._at, self._work.store, self._copy.seal
-        files = store.write(Kind.SAMPLES, at, self._tables())
+        self._use_room(0)
+        files = self._write(Kind.SAMPLES, self._tables())
         omissions = {number: list[Omission]() for number in self._wanted}
         clipped = [
             part
@@ -120,6 +148,7 @@ class _Borrowing:
             figures.apply_corrections(work, at.day, files, self._corrections)
             checked = seal.root if self._wants_all else b""
             store.manifest.set_day(at, checked_root=checked)
+            work.quotas.charge(at, self._sealer, self._weight, len(left_out))
             loans.note(work, at, seal, whole, parts)
             note_taken(work, at, omissions)  # it goes on asking for the segments of those parts
             if self._is_foreign and (absent := {*whole} & {*self._absent}):
@@ -160,7 +189,7 @@ class _Borrowing:
                 hours = [part_of(each, self._wanted, inside=True) for each in hours]
             if any(each.notes for each in hours):
                 table = rows.correction_table(hours, self._heights)
-                self._corrections += self._work.store.write(Kind.CORRECTIONS, self._at, [table])
+                self._corrections += self._write(Kind.CORRECTIONS, [table])
             if any(each.values for each in hours):
                 yield rows.sample_table(hours, self._heights)
 

@@ -137,6 +137,6 @@ def _drop(work: Work, at: DayId) -> None:
     store, manifest = work.store, work.store.manifest
     store.replace(figures.totals_with(store, at))
     store.replace(manifest.files_of(Kind.SAMPLES, at) + manifest.files_of(Kind.CORRECTIONS, at))
-    for table in ("days", "segments", "omissions", "loans"):
+    for table in ("days", "segments", "omissions", "loans", "charges"):
         manifest.run(f"DELETE FROM {table} WHERE {OF_DAY}", *at)
     manifest.next_version()

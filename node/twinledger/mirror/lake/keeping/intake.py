@@ -18,6 +18,7 @@ import pyarrow as pa
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.ledger.names import member_of
 from twinledger.mirror.lake.keeping import figures, rows
 from twinledger.mirror.lake.keeping.work import WAIT_SECONDS, Work, without_values
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, SUMMARIZED, DayId, Kind
@@ -36,6 +37,8 @@ _OF_AUTHOR_MAX: Final = 4
 _RETRIES_MAX: Final = 2
 _ROUND_SECONDS: Final = 1.0
 _ROUND_BYTES: Final = 32 << 20
+_OMISSION_WEIGHT: Final = 256
+"""An omission counts as so many of the bytes of a round."""
 _LISTED_MAX: Final = 256
 _CHUNK_SAMPLES: Final = 16_384
 _JUDGES_MAX: Final = 256
@@ -116,6 +119,9 @@ def note_taken(work: Work, at: DayId, omissions: dict[int, list[Omission]]) -> N
 def retry_later(work: Work, at: DayId, number: int, now_us: int) -> None:
     """Asks for a segment again after a quarter of the time for which it has been missing."""
     manifest, where = work.store.manifest, f"WHERE {OF_DAY} AND number = ?"
+    if manifest.is_repeat(at, number):  # it has not been asked for, and will not be
+        manifest.run(f"UPDATE segments SET retry_us = NULL {where}", *at, number)
+        return
     missed_us = manifest.value(f"SELECT missed_us FROM segments {where}", *at, number) or now_us
     retry_us = now_us + min(max((now_us - missed_us) // 4, SECOND_US), HOUR_US)
     query = f"UPDATE segments SET missed_us = ?, retry_us = ? {where}"
@@ -130,6 +136,8 @@ class _Batch:
     samples: list[pa.Table] = field(default_factory=list)
     corrections: list[pa.Table] = field(default_factory=list)
     omissions: dict[int, list[Omission]] = field(default_factory=dict)
+    charges: list[tuple[str, int, int]] = field(default_factory=list)
+    """The member of each segment, the weight of its rows, and the number of its omissions."""
     has_late_bytes: bool = False
     drop: Callable[[set[int]], None] | None = None
     """If its segments are taken anew, this drops what the lake had of them."""
@@ -173,7 +181,7 @@ class Intake:
         left, size, end_s = sorted(arrived), 0, time.monotonic() + _ROUND_SECONDS
         while left and time.monotonic() < end_s and size < _ROUND_BYTES:
             entry = self._manifest.entry(at, left.pop())
-            size += self._take(at, entry, work.start(NodeCalls.segment, at, entry), batch)
+            size += self._take(at, entry, self._fetch(at, entry), batch)
         if left:
             work.arrived.setdefault(at, set()).update(left)
             work.changed.add(at)
@@ -204,10 +212,20 @@ class Intake:
             at, entry, turn = item
             has_room = turns.count(turn) < (_OF_AUTHOR_MAX if turn else _RETRIES_MAX)
             if len(turns) < CALLS_MAX and has_room and self._is_open(at):
-                self._calls[self._work.start(NodeCalls.segment, at, entry)] = item
+                self._calls[self._fetch(at, entry)] = item
                 turns.append(turn)
                 queue.remove(item)
         return len(queue) < before
+
+    def _fetch(self, at: DayId, entry: SegmentEntry) -> Future[bytes]:
+        """Asks the node for a segment. One beyond the lake's limits does not arrive."""
+        work = self._work
+        has_room = work.quotas.has_room(member_of(entry.origin.authors[0]), work.now_us)
+        if has_room and not self._manifest.is_repeat(at, entry.number):
+            return work.start(NodeCalls.segment, at, entry)
+        left_out = Future[bytes]()
+        left_out.set_exception(LedgerError(Code.CONTENT_UNAVAILABLE))
+        return left_out
 
     def _take(self, at: DayId, entry: SegmentEntry, call: Future[bytes], batch: _Batch) -> int:
         """Adds to a batch what the lake lacks of a segment, all or nothing; returns its size."""
@@ -244,7 +262,9 @@ class Intake:
         (batch.corrections if entry.corrects else batch.samples).extend(tables)
         batch.omissions[number] = omissions
         batch.has_late_bytes |= bool(version)
-        return sum(each.nbytes for each in tables)
+        weight = sum(each.nbytes for each in tables)
+        batch.charges.append((member_of(entry.origin.authors[0]), weight, len(omissions)))
+        return weight + len(omissions) * _OMISSION_WEIGHT
 
     def _ends_loan(
         self, at: DayId, number: int, file: SegmentFile, missing: list[Omission], is_final: bool
@@ -302,6 +322,8 @@ class Intake:
             store.replace([], [each._replace(is_summed=False) for each in files] + corrections)
             figures.apply_corrections(self._work, at.day, files, corrections)
             note_taken(self._work, at, batch.omissions)
+            for charge in batch.charges:
+                self._work.quotas.charge(at, *charge)
             if batch.has_late_bytes:
                 self._manifest.set_day(at, checked_root=b"")
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from twinledger.files import paths, platform
+from twinledger.files import paths
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, SECOND_US
 from twinledger.ledger.names import IdentityName, member_of
@@ -15,6 +15,7 @@ from twinledger.mirror.database.lake_index import read_state
 from twinledger.mirror.lake.copies import LINK_FILE, Purge, erased_episodes, erasure_mark
 from twinledger.mirror.lake.keeping import compaction, erasing, recovery
 from twinledger.mirror.lake.keeping.intake import Intake
+from twinledger.mirror.lake.keeping.quotas import Quotas
 from twinledger.mirror.lake.keeping.sealing import QUIET_US, Sealing
 from twinledger.mirror.lake.keeping.store import Store
 from twinledger.mirror.lake.keeping.survey import Survey
@@ -43,15 +44,21 @@ class Keeper:
         identity: IdentityName,
         caller: Caller,
         announce: Callable[[News], None],
-        clock_us: Callable[[], int] = platform.now_us,
+        clock_us: Callable[[], int],
+        quota_bytes: int | None = None,
     ) -> None:
-        """Raises DATABASE_FOREIGN for another member's lake, or DATABASE_NEWER."""
+        """`clock_us` tells the ledger's time, and `quota_bytes` is as in `Quotas`.
+
+        Raises:
+            LedgerError: DATABASE_FOREIGN for another member's lake, or DATABASE_NEWER.
+        """
         store = Store(folder)
         self._manifest, self._announce, head = store.manifest, announce, store.manifest.head
         if head.member not in ("", member_of(identity)):
             store.close()
             raise LedgerError(Code.DATABASE_FOREIGN, f"{folder} has the samples of {head.member}")
-        self.work = Work(store, database, caller, identity, clock_us, self._pause, head)
+        quotas = Quotas(store.manifest, member_of(identity), quota_bytes)
+        self.work = Work(store, quotas, database, caller, identity, clock_us, self._pause, head)
         self._report, self._report_s, self._urgent_s = LakeReport(), 0.0, 0.0
         self._is_astray = False
         self._begin()
@@ -155,7 +162,7 @@ class Keeper:
                 erased = self._erased(height, done_us)
                 everywhere = self._in_episodes(erased)
                 time_us = work.finish(work.start(NodeCalls.confirm, *everywhere))
-                # Queries call a day expired by the mirror's own time, so none may go before that.
+                # Queries call a day expired by the mirror's `LedgerClock`, so none may go sooner.
                 work.expiry_us = max(done_us, min(time_us, work.now_us))
                 if work.expiry_us // DAY_US == done_us // DAY_US:
                     break
@@ -231,5 +238,5 @@ class Keeper:
             if at and (not work.holds(at) or work.clock_us() > failure.retry_us + QUIET_US):
                 del work.failures[job, at]  # nothing needs that job any more
         lasting = (it.problem for it in work.failures.values() if it.delay_us > SECOND_US)
-        problem = next(lasting, None)
+        problem = next(lasting, work.quotas.problem)
         self._announce(News(head, replace(self._report, height=head.height, problem=problem)))

@@ -12,6 +12,7 @@ import pyarrow as pa
 
 from twinledger.files import platform
 from twinledger.mirror.children import socket_to_mirror
+from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.lake.keeping.keeper import Keeper
 from twinledger.mirror.lake.keeping.work import without_values
@@ -65,11 +66,14 @@ class _Mirror:
 
 
 def _keep(mirror: _Mirror) -> NoReturn:
-    url, folder, identity = mirror.start
+    url, folder, identity, quota_bytes = mirror.start
     with lake_errors(folder):
         folder.mkdir(mode=0o700, exist_ok=True)
         with platform.locked(folder):  # the child of a killed mirror may not have ended yet
-            keeper = Keeper(folder, Database.open(url), identity, mirror.call, mirror.announce)
+            database, clock = Database.open(url), LedgerClock(folder.parent)
+            keeper = Keeper(
+                folder, database, identity, mirror.call, mirror.announce, clock.now_us, quota_bytes
+            )
             while True:
                 mirror.has_spoken.clear()
                 if not keeper.step():

@@ -6,7 +6,7 @@ after a mere compaction, because its samples may be erased later.
 
 import logging
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import chain, count, groupby, islice
 from pathlib import Path
@@ -71,12 +71,23 @@ class Store:
         self._engine.close()
         self.manifest.close()
 
-    def write(self, kind: Kind, at: DayId, tables: Iterable[pa.Table]) -> list[File]:
-        """Writes ordered rows as a run of files, which count once they are given to `replace`."""
+    def write(
+        self,
+        kind: Kind,
+        at: DayId,
+        tables: Iterable[pa.Table],
+        on_file: Callable[[File], None] | None = None,
+    ) -> list[File]:
+        """Writes ordered rows as a run of files, which count once they are given to `replace`.
+
+        `on_file` gets each file when it is complete, and may raise to end the run.
+        """
         groups, files = row_groups(tables), list[File]()
         for first in groups:
             file = self._write(kind, at, first, islice(groups, FILE_GROUPS - 1))
             files.append(file._replace(run=files[0].id if files else file.id, part=len(files)))
+            if on_file:
+                on_file(file)
         return files
 
     def rewrite(self, file: File, tables: Iterable[pa.Table]) -> list[File]:

@@ -18,6 +18,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.lookups import query_rows
 from twinledger.mirror.lake.holding import is_on_chain
+from twinledger.mirror.lake.keeping.quotas import Quotas
 from twinledger.mirror.lake.keeping.store import Store
 from twinledger.mirror.lake.manifest import DayId, Head, lake_errors
 from twinledger.mirror.lake.node_calls import NodeCalls
@@ -79,6 +80,7 @@ class Work:
     """
 
     store: Store
+    quotas: Quotas
     database: Database
     caller: Caller
     identity: IdentityName
