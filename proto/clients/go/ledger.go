@@ -67,6 +67,7 @@ type Ledger struct {
 	profileWarning   sync.Once
 	unsavedWarning   sync.Once
 	models           cache[string, model]
+	registered       registeredModels
 	twinModels       cache[string, twinModel]
 	pending          pendingModels
 	public           publicPaths

@@ -40,7 +40,7 @@ func (r rawOperation) Message() (*pb.Operation, error) {
 // Create creates a twin, owned by the member of the transaction's first author.
 type Create struct {
 	Twin         string
-	Model        string // a registered model ("dtmi:..."), which every write must fit, or a free label
+	Model        string // a registered model ("dtmi:..."), which every write must fit, or a free label; not a short name
 	Set, Desired Values // its reported and desired properties
 	ObservedAt   time.Time
 }

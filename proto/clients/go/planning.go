@@ -89,12 +89,15 @@ func (l *Ledger) modelOf(twin string, draft *Transaction, since time.Time) strin
 	return known.id
 }
 
-// plan fits drafts, and gives an error to each that the ledger would reject for a value or its time.
+// plan fits drafts, and gives an error to each that the ledger would reject for a value or its time,
+// or that has the short name of a model.
 func (l *Ledger) plan(ctx context.Context, drafts []Result) {
 	l.lookUp(ctx, drafts, time.Time{})
 	var doubted []*Result
 	for i := range drafts {
-		if f := l.fit(ctx, drafts[i].Transaction, time.Time{}); f.isChanged || f.isDoubtful {
+		if err := l.checkLabels(ctx, drafts[i].Transaction); err != nil {
+			drafts[i].Err = err
+		} else if f := l.fit(ctx, drafts[i].Transaction, time.Time{}); f.isChanged || f.isDoubtful {
 			doubted = append(doubted, &drafts[i])
 		}
 	}

@@ -37,6 +37,7 @@ type Transaction struct {
 	expiresAtUs int64
 	values      plainValues
 	targets     []target // one for each operation
+	labels      []string // of a draft's new twins, if they may be short names
 	mayEndKeys  bool     // its own effect may make nodes refuse its sender
 	// open counts the deliveries that were not refused, so that a node may have it. A delivery counts
 	// from before it starts, and only a refusal by the very node it went to cancels it.
@@ -117,6 +118,7 @@ func (l *Ledger) draft(options SignOptions, operations []Operation) (*Transactio
 	for _, author := range options.Authors {
 		body.Authors = append(body.Authors, &pb.Author{Identity: author.name, PublicKey: author.publicKey, Suite: 1})
 	}
+	var labels []string
 	for _, operation := range operations {
 		if operation == nil {
 			return nil, errorf(ErrBadRequest, "an operation is nil")
@@ -128,12 +130,20 @@ func (l *Ledger) draft(options SignOptions, operations []Operation) (*Transactio
 		if err != nil {
 			return nil, err
 		}
+		message, label := withoutLabelPrefix(message)
+		if label != "" {
+			labels = append(labels, label)
+		}
 		body.Operations = append(body.Operations, message)
 	}
 	if err := checkObserved(body.Operations, l.Now()); err != nil {
 		return nil, err
 	}
-	return newTransaction(body)
+	t, err := newTransaction(body)
+	if err == nil {
+		t.labels = labels
+	}
+	return t, err
 }
 
 // checkObserved refuses a time in the wrong unit or year. The ledger would keep it, and count every

@@ -63,6 +63,17 @@ def test_a_misfit_in_a_stream_reaches_no_block_and_stops_no_other(client: Client
     assert misfit["error"]["fields"].items() >= {"model": FAN, "path": "mode"}.items()
 
 
+@without_python
+def test_the_short_name_of_a_model_is_no_label_unless_the_caller_says_so(client, ledger, twin):
+    creations = messages(op.create_twin(twin, model="fan"), op.create_twin(f"{twin}-b", model="Fa"))
+    refused, created = client.call("submit_many", operations=creations)
+    assert (refused["error"]["code"], "error" in created) == ("BAD_MODEL", False)
+    assert NEWER_FAN in str(refused["error"])
+    client.call("create", twin=twin, model="label:Fan")
+    ledger.linearize()
+    assert ledger.twins.get(twin).model == "Fan"
+
+
 def test_the_model_before_a_migration_refuses_nothing(client: Client, ledger: SyncLedger, twin):
     client.call("create", twin=twin, model=FAN)
     ledger.linearize()

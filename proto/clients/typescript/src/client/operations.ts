@@ -31,7 +31,7 @@ export interface Precondition extends Observation {
 }
 
 export interface Creation extends Observation {
-  /** A registered model (`dtmi:...`), which every write must fit, or a free label. */
+  /** A registered model (`dtmi:...`), which every write must fit, or a free label; no short name. */
   model?: string;
   /** Reported properties, by path. */
   set?: Values;

@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from "node:util";
 import { fromBinary } from "@bufbuild/protobuf";
 import { fromHex } from "../core/bytes.js";
 import type { CanonicalValue } from "../core/canonical.js";
-import { attempt, fail } from "../core/errors.js";
+import { attempt, fail, type LedgerError } from "../core/errors.js";
 import { writeMessage } from "../core/messages.js";
 import { fromWire, toWire } from "../core/values.js";
 import { ConsortiumService } from "../v1/consortium_service_pb.js";
@@ -21,8 +21,9 @@ import { TwinService } from "../v1/twin_service_pb.js";
 import type { Value } from "../v1/value_pb.js";
 import { type Attempt, LATE_MS } from "./attempts.js";
 import { linearize } from "./disclosure.js";
-import { type Rejected, rejectionOf } from "./failures.js";
+import { rejectionOf } from "./failures.js";
 import { ValueType } from "./fitting.js";
+import { RegisteredModels } from "./labels.js";
 import { Limit } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import { receiptOf } from "./records.js";
@@ -53,14 +54,17 @@ export class Planner {
   /** The question that has not begun, which concurrent calls join. */
   #next: { ids: Set<string>; answered: Promise<boolean | undefined> } | undefined;
   #sparedUntil = 0;
+  readonly #registered: RegisteredModels;
 
-  constructor(readonly session: Session) {}
+  constructor(readonly session: Session) {
+    this.#registered = new RegisteredModels(session);
+  }
 
   /**
-   * Fits a draft. Returns the rejection of a value or of its time; any other is the ledger's.
+   * Fits a draft. Returns the refusal of a value, its time or a label; any other is the ledger's.
    * Plans for one twin run at once, to share questions, but end in the order of the calls.
    */
-  plan(draft: Draft, limit: Limit): Promise<Rejected | undefined> {
+  plan(draft: Draft, limit: Limit): Promise<LedgerError | undefined> {
     const twins = draft.operations.flatMap(twinsOf);
     const earlier = twins.flatMap((id) => this.#lastPlans.get(id) ?? []);
     this.begin(draft.deliveries);
@@ -92,7 +96,9 @@ export class Planner {
     }
   }
 
-  async #plan(draft: Draft, limit: Limit): Promise<Rejected | undefined> {
+  async #plan(draft: Draft, limit: Limit): Promise<LedgerError | undefined> {
+    const refusal = draft.labels.length && (await this.#registered.refusal(draft.labels, limit));
+    if (refusal) return refusal;
     const first = await this.#fit(draft, draft.operations, -Infinity, limit);
     if (!first?.isDoubtful && !first?.changes.length) return undefined;
     const body = fromBinary(TransactionBodySchema, draft.body); // the caller's messages stay

@@ -25,6 +25,7 @@ import {
 } from "../v1/transaction_pb.js";
 import { checkIdentity, type Identity, signAs } from "./credentials.js";
 import { hasCode, NotAccepted } from "./failures.js";
+import { labelsOf, withoutLabelPrefix } from "./labels.js";
 import { checkText } from "./values.js";
 
 /** An operation: a message from `operations` or from the stubs, or a plain object of its form. */
@@ -126,8 +127,10 @@ export class OutcomeUnknown extends LedgerError {
 export class Draft {
   body!: Uint8Array;
   id!: string;
-  /** As the caller gave them. */
+  /** As the caller gave them, but without the prefix of a label. */
   readonly operations: readonly Operation[];
+  /** Those of its new twins that may be short names of models. */
+  readonly labels: readonly string[];
   readonly deliveries: Deliveries;
 
   constructor(
@@ -138,7 +141,9 @@ export class Draft {
     lifetimeMs: number,
     readonly isPublic: unknown = false,
   ) {
-    const operations = [input].flat().map((each) => checkOperation(each, nowUs));
+    const given = [input].flat().map((each) => checkOperation(each, nowUs));
+    const operations = given.map(withoutLabelPrefix);
+    this.labels = labelsOf(given);
     if (operations.length === 0) fail("NO_OPERATIONS");
     if (!Array.isArray(authors) || !authors[0]) fail("BAD_REQUEST", "authors lists all who sign");
     if (typeof isPublic !== "boolean") fail("BAD_REQUEST", "public is true or false");
