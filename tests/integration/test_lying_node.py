@@ -244,7 +244,7 @@ async def fill(ledger: Ledger) -> None:
         await ledger.twins.update("pump-7", set={"flow": float(flow)})
     rule = (Permission.READ,)
     await ledger.access.grant("pump-7", "everyone", rule, path="reported/flow")
-    await ledger.rules.add('rule slow for model "Valve" require flow < 9', accept=True)
+    await ledger.rules.add('rule slow for model "Valve" require reported.flow < 9', accept=True)
     await ledger.twins.create("safe-1", set={"price": 4200}, readers=[])
     await ledger.content.attach("safe-1", b"a drawing", name="plan")
     await ledger.submit(op.create_twin("last"), certified=True)

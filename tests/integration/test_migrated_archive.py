@@ -65,7 +65,7 @@ def exports(tmp_path_factory: pytest.TempPathFactory) -> Path:
             op.record("converted", {"pressureBar": [(T0 + 10, 4.2)]}),
             migrate("converted", V3),
             op.record("converted", {"pressure": [(T0 + 5, 4050.0), (T0 + 9, 4100.0)]}),
-            op.create_twin("labelled", model="Pump"),
+            op.create_twin("labelled", model="label:Pump"),
             op.record("labelled", {"noise": [(T0, 7)]}),
             migrate("labelled", V2),
             op.relate("labelled", "feeds", "renamed"),

@@ -465,8 +465,6 @@ def test_every_way_of_writing_has_the_same_guards_and_warnings(plant, ledger, tw
         (ops.retire_twin(twin, observed_at=ledger.now_us + HOUR_US), "is in the future"),
         (ops.retire_twin(twin, observed_at=ledger.now_us * 1000), "days in the future"),
         (ops.update_twin(twin, set={"site": {"at": SWAPPED}}), "outside the globe"),
-        (ops.create_twin("pack-x", model="pack"), f"free label.*{PACK}"),
-        (ops.create_twin("pack-x", model="utility:Pack;1"), f"free label.*{PACK}"),
         (ops.update_twin(twin, set={"site": {"lat": 151, "lon": 3}}), "is no latitude"),
     ]:
         with pytest.raises((LedgerWarning, LedgerError), match=text):  # warnings are errors here
@@ -592,10 +590,10 @@ def test_an_outbox_logs_a_warning_about_a_rule_once_and_goes_on(plant, twin, tmp
 def test_a_list_has_the_subtypes_or_names_them(ledger):
     ledger.submit(*(ops.create_twin(f"l-{n}", model=m) for n, m in enumerate([BIG, "Fan", PACK])))
     for listing in (ledger.twins.summaries, ledger.twins.list):
-        for name, exact in ((PACK, ["l-2"]), ("Pack", [])):
+        for name in (PACK, "Pack"):
             assert [t.id for t in listing(prefix="l-", model=name, subtypes=True)] == ["l-0", "l-2"]
             with pytest.warns(LedgerWarning, match=f"leaves out.*{BIG}"):
-                assert [t.id for t in listing(prefix="l-", model=name)] == exact
+                assert [t.id for t in listing(prefix="l-", model=name)] == ["l-2"]
         assert [t.id for t in listing(prefix="l-", model=BIG)] == ["l-0"]
 
 

@@ -208,6 +208,7 @@ def show(model_id: str, connection: Connection) -> None:
     if wants_json():
         print_json({"models": list(records.values())})
         return
+    model_id = next(reversed(records))  # it may have been a short name
     definition, origin = records[model_id].model, records[model_id].origin
     authors = printable(",".join(origin.authors))
     print_fields(

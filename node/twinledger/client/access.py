@@ -8,10 +8,10 @@ from twinledger.arguments.names import KeyName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.models import Models
 from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.plans.consequences.terms import sale_warning
 from twinledger.client.plans.writer import Writer
+from twinledger.client.reading.model_records import resolve
 from twinledger.client.reading.twin_rules import following
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
@@ -174,11 +174,13 @@ class AccessControl:
             raise LedgerError(Code.MEMBER_NOT_FOUND, owner)
         has_any = agreed.protocol_in_force > 1
         rules = await self._reads.fleet_rules(owner, timeout_seconds) if has_any else ()
-        wanted = {model}
-        if model != fleet_name(model):
-            models = Models(self._writer, self._reads)
-            records = await models.resolve(model, timeout_seconds=timeout_seconds)
-            wanted = Rulebook({}, {key: it.model for key, it in records.items()}).fleet_names(model)
+        wanted = set[str]()
+        for each in (await self._writer.planner.resolver.names([model], member="")).matching(model):
+            wanted.add(fleet_name(each))
+            if each != fleet_name(each):
+                records = await resolve(self._reads, each, timeout_seconds)
+                models = {key: it.model for key, it in records.items()}
+                wanted |= Rulebook({}, models).fleet_names(each)
         return tuple(each for each in rules if not model or each.model in wanted)
 
     async def sign_off(

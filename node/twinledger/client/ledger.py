@@ -324,6 +324,7 @@ class Ledger:
         if transaction.deliveries.open:  # it may have been sent, and would repeat only itself
             body.Clear()
         try:
+            await planner.check_signed(body)
             warn(await planner.of_bodies([body], timeout_seconds))
             return await self._writer.relay(transaction, wait, timeout_seconds)
         except LedgerError, LedgerWarning:

@@ -139,10 +139,14 @@ class Models:
     async def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
         """Returns a model without what it inherits, and who registered it.
 
+        Here as elsewhere, a short name such as `Pump` does for the id.
+
         Raises:
-            LedgerError: MODEL_NOT_FOUND, which is proven only to admins and auditors.
+            LedgerError: MODEL_NOT_FOUND, which is proven only to admins and auditors; BAD_MODEL
+                for the short name of several models or versions.
         """
-        records = await self._reads.models([names.model(model_id)], timeout_seconds)
+        model_id = await self._id_of(model_id)
+        records = await self._reads.models([model_id], timeout_seconds)
         if model_id not in records:
             raise LedgerError(Code.MODEL_NOT_FOUND, model_id)
         return records[model_id]
@@ -155,7 +159,7 @@ class Models:
         Raises:
             LedgerError: as `get` does.
         """
-        return await resolve(self._reads, model_id, timeout_seconds)
+        return await resolve(self._reads, await self._id_of(model_id), timeout_seconds)
 
     async def export(
         self, *model_ids: str, prefix: str | None = None, timeout_seconds: Seconds | None = None
@@ -168,7 +172,7 @@ class Models:
         Raises:
             LedgerError: as `get` does, also if no id begins with `prefix`.
         """
-        wanted = [names.model(each) for each in model_ids]
+        wanted = [await self._id_of(each) for each in model_ids]
         listed = {}
         if prefix is not None or not wanted:
             listed = {each.model.id: each async for each in self.list(prefix=prefix or "")}
@@ -239,6 +243,9 @@ class Models:
             prefix=names.model(prefix), page_size=PAGE_SIZE
         )
         return self._reads.model_list(request)
+
+    async def _id_of(self, name: str) -> str:
+        return await self._writer.planner.resolver.registered(names.model(name))
 
 
 def making_private(

@@ -41,10 +41,10 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.untrusted import excerpt
-from twinledger.rule_text import Checked, InvalidRule, outline
+from twinledger.rule_text import Checked, InvalidRule, heading, require_protocol
 from twinledger.twins.rules.definitions import rule_name
 from twinledger.twins.rules.records import version_name
-from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -97,9 +97,10 @@ class RuleRegistry:
     async def check(self, rule: RuleSource, *, timeout_seconds: Seconds | None = None) -> Checked:
         """Checks a rule against the ledger's models; returns its definition, types and explanation.
 
-        Where there is no model, a bare name means a series if the rule's twin has that series, or
-        one of the first twins with the rule's label. Under protocol 2 a text that names no edition
-        is of the second.
+        Where there is no model, a bare name means the series, or else the reported property, that
+        the rule's twin has, or one of the first twins with its label. Any other is a problem. A
+        rule with parties protects its readings, results and alarms, unless its text has a line
+        `protects`. From protocol 2 on, a text that names no edition is of the second.
 
         Raises:
             InvalidRule: with each problem's line and column.
@@ -146,7 +147,7 @@ class RuleRegistry:
         self, rule: RuleSource, offer_to: Sequence[str], accept: bool, timeout_seconds: float | None
     ) -> tuple[AddedRule, Sequence[Operation]]:
         text = await _text_of(rule)
-        own_name, member = (await asyncio.to_thread(outline, text)).name, self._member()
+        own_name, member = (await asyncio.to_thread(heading, text)).name, self._member()
         name, offer = f"{member}/{own_name}", tuple(sorted(set(offer_to) - {member}))
         newest = await self._find(name, 0, timeout_seconds)
         is_open = newest and not newest.disabled and (newest.offered_to or ()) == offer
@@ -164,11 +165,10 @@ class RuleRegistry:
             needs_no_grant = definition.second.writes_without_grant
             changes.append(operations.accept_rule(name, version, grant_writes=needs_no_grant))
         rule_id = version_name(name, version)
-        # The other pitfalls are found in the stored form.
-        pitfalls = checked.guesses if changes or was_accepted else checked.pitfalls
-        warn(rule_checking.as_findings(rule_id, pitfalls))
-        if was_accepted and not changes:
+        if not changes and was_accepted:  # the plan of a change finds the pitfalls by itself
             warn(await self.pitfalls(rule_id))
+        elif not changes:
+            warn(rule_checking.as_findings(rule_id, checked.pitfalls))
         accepted, offered_to = accept or was_accepted, offer if tree.creates else None
         return AddedRule(rule_id, checked, offered_to, added, accepted, None), changes
 
@@ -357,7 +357,11 @@ class RuleRegistry:
         self, text: str, timeout_seconds: float | None, standing: RuleDefinition | None = None
     ) -> Checked:
         """Checks a text for the ledger's protocol, or in the first edition if it is `standing`."""
-        check = partial(rule_checking.check, self._reads, text, timeout_seconds)
+        named = (await asyncio.to_thread(heading, text)).models
+        model_names = await self._writer.planner.resolver.names(named)
+        check = partial(
+            rule_checking.check, self._reads, text, timeout_seconds, model_names=model_names
+        )
         state = await self._reads.consortium(timeout_seconds, allow_uncertified=True)
         if state.protocol_in_force > 1 and standing is not None and not standing.HasField("second"):
             with suppress(InvalidRule):
@@ -369,8 +373,7 @@ class RuleRegistry:
                     return first if first.names_edition else replace(first, notes=(_STAYS_FIRST,))
         members = [each.name for each in state.consortium.members]
         checked = await check(members=members, default_edition=min(state.protocol_in_force, 2))
-        needed = protocol_of_definition(checked.definition)
-        (state.protocol or GENESIS_PROTOCOL).require(needed, state.height + 1)
+        require_protocol(checked.definition, state.protocol or GENESIS_PROTOCOL, state.height + 1)
         return checked
 
     def _member(self) -> str:

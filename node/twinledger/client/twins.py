@@ -82,8 +82,9 @@ class Twins(TwinSeries):
     ) -> TransactionReceipt:
         """Creates a twin with reported (`set`) and `desired` properties, each keyed by path.
 
-        With `readers` they are private, as in `update`. They then follow in a second transaction,
-        whose receipt is returned; if that fails, the twin exists without them.
+        `model` is the id or short name of a registered model; any other text is a free label.
+        With `readers` the values are private, as in `update`. They then follow in a second
+        transaction, whose receipt is returned; if that fails, the twin exists without them.
         """
         operation = operations.create_twin(
             twin_id, changes, model=model, set=set, desired=desired, observed_at=observed_at
@@ -244,6 +245,7 @@ class Twins(TwinSeries):
             LedgerError: as `Ledger.submit`; MODEL_UNRELATED if it would become something else.
         """
         update = operations.update_twin(twin_id, changes, set=set, delete=delete, desired=desired)
+        model = await self._writer.planner.resolver.registered(model)
         migration = migrating.Migration.of(self._writer, update, model, unrelate, timeout_seconds)
         attempt = partial(
             self._writer.apply, seconds=timeout_seconds, authors=authors, dry_run=dry_run
@@ -459,8 +461,8 @@ class Twins(TwinSeries):
         Twins are read as needed, several in a call, and each at its own height; `summaries` is
         cheaper. Each twin is proven, but the completeness of the list is not.
 
-        With `subtypes`, `model` may be a short name, and includes its subtypes and later versions.
-        Without, a warning names those that the list leaves out.
+        A short name as `model` stands for all versions of that model, and for the free label. With
+        `subtypes` the list includes subtypes and later versions; without, a warning names them.
         """
         request = twin_requests.listing(prefix, owner, model, only_active, after)
         listing = Listing(self._session, self._reads, request, subtypes=subtypes)

@@ -72,6 +72,7 @@ class TwinEntry:
             whether ``71`` is a number or a text.
         units: The units that the file states, by path.
         texts: By path, the cells whose values are usually spelled otherwise, such as ``2.50``.
+        has_stored_model: Whether `model` is as a ledger stores it, and so never a short name.
     """
 
     position: Position
@@ -84,6 +85,7 @@ class TwinEntry:
     is_from_table: bool = False
     units: Mapping[str, Units] = field(default_factory=dict)
     texts: Mapping[str, str] = field(default_factory=dict)
+    has_stored_model: bool = False
 
 
 class RelationshipEntry(NamedTuple):

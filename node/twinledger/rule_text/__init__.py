@@ -5,13 +5,15 @@ direction needs no parser: it is `twins.rules.printing`.
 
 Read in this order: ``grammar.lark``, ``syntax`` (runs it), ``parser`` with ``expressions`` and
 ``literals`` (from lark's tree to messages), ``problems``; then ``checker`` (a rule against its
-models), ``inference`` (the types of expressions), ``traps`` (its warnings), ``coverage`` (the
-models that it leaves out) and ``explaining`` (a rule in sentences).
+models), ``completing`` (what its text leaves open), ``inference`` (the types of expressions),
+``traps`` (its warnings), ``coverage`` (the models that it leaves out) and ``explaining`` (a rule in
+sentences).
 """
 
 from twinledger.rule_text.checker import Checked, check_rule, further_models, models_named
+from twinledger.rule_text.completing import require_protocol
 from twinledger.rule_text.explaining import explanation
-from twinledger.rule_text.parser import outline, parse_expression, parse_rule
+from twinledger.rule_text.parser import heading, outline, parse_expression, parse_rule
 from twinledger.rule_text.problems import InvalidRule, Problem
 
 __all__ = [
@@ -21,8 +23,10 @@ __all__ = [
     "check_rule",
     "explanation",
     "further_models",
+    "heading",
     "models_named",
     "outline",
     "parse_expression",
     "parse_rule",
+    "require_protocol",
 ]

@@ -10,21 +10,21 @@ from typing import Final, TypeAlias
 
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.untrusted import shortened
+from twinledger.rule_text.completing import protect_by_default, resolve_bare_names
 from twinledger.rule_text.coverage import (
     later_versions,
     left_out,
-    mistake,
-    mistaken_for,
     neighbours,
     omission,
 )
 from twinledger.rule_text.explaining import explanation
 from twinledger.rule_text.expressions import Positions, nodes_of, reads_of
 from twinledger.rule_text.inference import Inference, Report
-from twinledger.rule_text.model_types import TwinModel, own_path, relationship_of
+from twinledger.rule_text.model_types import TwinModel, relationship_of
 from twinledger.rule_text.parser import parse_with_positions
 from twinledger.rule_text.problems import InvalidRule, Problem, cite, suggestion
 from twinledger.rule_text.traps import Traps
+from twinledger.twins.models.naming import ModelNames
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.definitions import overlap
 from twinledger.twins.rules.printing import print_path, print_rule
@@ -48,15 +48,16 @@ class Checked:
     """A rule and what checking it showed. All texts are safe for a terminal.
 
     Attributes:
-        definition: The rule to add, with each bare name resolved to a property or a series.
+        definition: The rule to add, with each bare name resolved to a property or a series, and
+            with what its parties protect.
         problems: Errors that would make the rule fail, in the order of the text.
         warnings: What is legal but probably not meant.
         types: Each distinct expression but the literals, as text with its type; parts come first.
         explanation: What the rule does, in sentences.
         pitfalls: Those of the warnings by which it will miss data, or fail on data that is valid.
-        notes: How its edition was chosen, if the text leaves that open.
+        notes: How its edition and its protection were chosen, if the text leaves that open.
         names_edition: Whether the text names its edition.
-        guesses: Those of the pitfalls that are about bare names, which the stored rule has lost.
+        guesses: Always empty. A bare name that would have to be guessed is among the problems.
     """
 
     definition: RuleDefinition
@@ -118,6 +119,7 @@ def check_rule(
     members: Collection[str] | None = None,
     default_edition: int | None = None,
     is_stored: bool = False,
+    model_names: ModelNames | None = None,
 ) -> Checked:
     """Resolves, types and explains a rule. Without a model, only constants have known types.
 
@@ -129,32 +131,36 @@ def check_rule(
         series: The series that a bare name can mean, if the twins have a free label.
         parents: What each registered model extends; by default only those of `models` are known.
         others: Other rules, which may be copies of this one for subtypes, or derive what it reads.
-        properties: The names of the properties that twins with a free label are known to have.
+        properties: The reported properties that a bare name can mean, likewise.
         members: The members of the consortium, if the rule's parties are to be checked.
         default_edition: The edition of a text that names none: the ledger's protocol version, if
             the rule is to be added. With None it is the first, unless the text uses the second.
             With 1 also `before` is a property; the caller refuses a rule of the second edition.
         is_stored: Whether the text is that of a version on the ledger. Otherwise a dateTime that
             the second edition uses as a time is wrapped in ``timestamp(...)``.
+        model_names: What the short names in the text stand for; by default some of `parents`.
 
     Raises:
         InvalidRule: for an error of syntax or form, as `parse_rule` does.
     """
     has_before = partial(_has_before, models, twin_model, (*series, *properties))
-    definition, positions = parse_with_positions(text, default_edition, has_before)
+    parents = {key: it.extends for key, it in models.items()} if parents is None else parents
+    model_names = model_names or ModelNames(parents)
+    definition, positions = parse_with_positions(text, default_edition, has_before, model_names)
     report = Report(text, positions)
     model_id = definition.model or twin_model
     checker = _Checker(definition, report, models, model_id, is_stored=is_stored)
-    _resolve(definition, positions, checker.model, series)
+    resolve_bare_names(definition, positions, report, checker.model, series, properties)
+    protection_notes = protect_by_default(definition, positions, report)
     checker.check(positions, members)
-    parents = {key: it.extends for key, it in models.items()} if parents is None else parents
     others = list(others)
     traps = Traps(definition, positions, report, checker.model)
-    traps.warn(series, properties)
+    traps.warn(series)
     traps.warn_of_derived(neighbours(definition, twin_model, parents, others))
     if definition.second.subtypes:
         traps.warn_of_versions(_later_versions(definition.model, models))
-    _warn_of_scope(definition, report, parents, others)
+    if omitted := left_out(definition, parents, others):
+        report.pitfall(definition, f"the rule {omission(definition, omitted)}")
     return Checked(
         definition,
         report.problems(),
@@ -162,9 +168,8 @@ def check_rule(
         tuple(checker.inference.types.items()),
         explanation(definition),
         report.pitfalls(),
-        _edition_notes(definition, positions),
+        (*_edition_notes(definition, positions), *protection_notes),
         positions.edition is not None,
-        report.guesses(),
     )
 
 
@@ -185,40 +190,6 @@ def _edition_notes(definition: RuleDefinition, positions: Positions) -> tuple[st
     if positions.edition or not definition.HasField("second"):
         return ()
     return (_CHOSEN,) if positions.novelties else (_CHOSEN, _AS_BEFORE)
-
-
-def _resolve(
-    definition: RuleDefinition,
-    positions: Positions,
-    model: TwinModel | None,
-    series: Collection[str],
-) -> None:
-    """Turns each bare name that means a series into one. The parser took all for properties."""
-    own = series if model is None else model.series()
-    for read in positions.bare_reads:
-        known, whole = own, own_path(read.read)
-        if relationship := relationship_of(read.read):
-            target = model and model.target(relationship)
-            known = target.series() if target else ()
-        path = whole.partition("/")[2]
-        if any(f"{path}/".startswith(f"{each}/") for each in known):
-            read.read = f"{read.read.removesuffix(whole)}telemetry/{path}"
-    if positions.silent:
-        definition.when.silent[:] = sorted({each.read for each in positions.silent})
-
-
-def _warn_of_scope(
-    definition: RuleDefinition,
-    report: Report,
-    parents: Mapping[str, Iterable[str]],
-    others: Iterable[RuleDefinition],
-) -> None:
-    if omitted := left_out(definition, parents, others):
-        report.pitfall(definition, f"the rule {omission(definition, omitted)}")
-    labels = [(each, each.create.model) for each in definition.when.actions]
-    for part, label in [(definition, definition.model), *labels]:
-        if meant := mistaken_for(label, parents):
-            report.pitfall(part, mistake(label, meant))
 
 
 class _Checker:

@@ -1,4 +1,4 @@
-"""The models that a rule leaves out: subtypes, later versions, and those behind a short name."""
+"""The models that a rule leaves out: its model's subtypes and later versions."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
@@ -70,24 +70,4 @@ def omission(definition: RuleDefinition, models: Sequence[str]) -> str:
     return (
         f"is for exactly {definition.model}, and does not bind the twins of its subtypes and later"
         f" versions: {', '.join(models[:_NAMED_MAX])}{more}; {advice}"
-    )
-
-
-def mistaken_for(label: str, model_ids: Iterable[str]) -> list[str]:
-    """Returns the models whose ids end in a free label, whatever its case and its version."""
-    if not label or label.startswith(CHECKED_PREFIX):
-        return []
-    ending = f":{_stem(label)}"
-    return sorted(each for each in model_ids if f":{_stem(each)}".endswith(ending))
-
-
-def _stem(name: str) -> str:
-    return name.partition(";")[0].casefold()
-
-
-def mistake(label: str, model_ids: Sequence[str]) -> str:
-    """Returns the words for a label in a rule that looks like these registered models."""
-    return (
-        f"{label!r} is a free label, and its twins are not those of a registered model; to mean"
-        f" those, name the id: {', '.join(model_ids[:_NAMED_MAX])}"
     )

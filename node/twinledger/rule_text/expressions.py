@@ -10,6 +10,7 @@ from twinledger.ledger.values import to_wire
 from twinledger.rule_text import literals
 from twinledger.rule_text.problems import TextError, cite, left_out, suggestion
 from twinledger.rule_text.syntax import Branch
+from twinledger.twins.models.naming import ModelNames
 from twinledger.twins.rules.expressions import BEFORE, MAX_DEPTH, RELATED, read_expression
 from twinledger.twins.rules.functions import FUNCTIONS, Style
 from twinledger.twins.rules.printing import RESERVED, SECTIONS
@@ -58,7 +59,9 @@ _Scope = tuple[str, ...]
 class Positions:
     """The offset in the text of each part of a rule's message, and which reads had no section."""
 
-    def __init__(self) -> None:
+    def __init__(self, model_names: ModelNames) -> None:
+        self.model_names = model_names
+        """What the short names of models in the text stand for."""
         # Messages have no hash. Protobuf returns the same object for a part while it is held here.
         self._offsets: dict[int, tuple[object, int]] = {}
         self.bare_reads: list[Expression] = []
@@ -74,6 +77,11 @@ class Positions:
         """The marked part for each word after ``protects``."""
         self.edition: int | None = None
         """The edition that the text states."""
+
+    @property
+    def first_party(self) -> object:
+        """The marked part for the first party in the text, which must name one."""
+        return next(iter(self.parties.values()))
 
     def mark(self, message: object, offset: int) -> None:
         """Notes where a part stands."""

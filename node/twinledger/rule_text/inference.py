@@ -72,7 +72,6 @@ class Report:
         self.errors: list[tuple[int, str]] = []
         self._warnings: list[tuple[int, str]] = []
         self._pitfalls: list[tuple[int, str]] = []
-        self._guesses: list[tuple[int, str]] = []
 
     def error(self, part: object, message: str) -> None:
         """Adds an error."""
@@ -86,11 +85,6 @@ class Report:
         """Adds a warning that the rule will miss data, or fail on data that is valid."""
         self.warn(part, message)
         self._pitfalls.append(self._warnings[-1])
-
-    def guess(self, part: object, message: str) -> None:
-        """Adds a pitfall about how a bare name was resolved."""
-        self.pitfall(part, message)
-        self._guesses.append(self._warnings[-1])
 
     @contextmanager
     def refusals(self, part: object) -> Iterator[None]:
@@ -113,13 +107,11 @@ class Report:
 
     def wrap(self, part: Expression, call: str) -> None:
         """Makes a part the argument of a call. All that it holds keeps its position in the text."""
-        positions, old = self._positions, [*nodes_of(part)]
-        offsets = [positions.of(each) for each in old]
+        positions = self._positions
+        offsets = [positions.of(each) for each in nodes_of(part)]
         part.CopyFrom(Expression(call=call, arguments=[part]))
-        moved = dict(zip(map(id, old), nodes_of(part.arguments[0]), strict=True))
-        for node, offset in zip(moved.values(), offsets, strict=True):
+        for node, offset in zip(nodes_of(part.arguments[0]), offsets, strict=True):
             positions.mark(node, offset)
-        positions.bare_reads = [moved.get(id(each), each) for each in positions.bare_reads]
 
     def problems(self) -> tuple[Problem, ...]:
         """Returns the first errors in the text."""
@@ -132,10 +124,6 @@ class Report:
     def pitfalls(self) -> tuple[Problem, ...]:
         """Returns the first pitfalls in the text."""
         return self._first(self._pitfalls)
-
-    def guesses(self) -> tuple[Problem, ...]:
-        """Returns the first of those pitfalls in the text."""
-        return self._first(self._guesses)
 
     def _first(self, entries: Sequence[tuple[int, str]]) -> tuple[Problem, ...]:
         return tuple(problem_at(self._text, *each) for each in sorted(entries)[:PROBLEMS_MAX])

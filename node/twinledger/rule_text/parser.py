@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -18,24 +18,44 @@ from twinledger.rule_text.expressions import (
     twin_path,
 )
 from twinledger.rule_text.literals import duration_us
-from twinledger.rule_text.problems import InvalidRule, TextError, problem_at
+from twinledger.rule_text.problems import InvalidRule, TextError, cite, problem_at
 from twinledger.rule_text.syntax import Branch, syntax_tree
+from twinledger.twins.models.naming import AmbiguousModel, ModelNames
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.definitions import DURATION_US_MAX, PARTIES_MAX, PROTECTABLE, SILENT_MAX
 from twinledger.twins.rules.expressions import BEFORE, RELATED
-from twinledger.twins.rules.printing import SECTIONS
+from twinledger.twins.rules.printing import NOTHING, SECTIONS
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition, When
 
 SECOND: Final = 2
 """The newest edition, which is also the protocol version that it needs."""
+_NO_MODELS: Final = ModelNames(())
+
+
+class Heading(NamedTuple):
+    """The name of a rule, and the texts by which it names models other than as a `label`."""
+
+    name: str
+    models: list[str]
+
+
+def heading(text: str) -> Heading:
+    """Returns what can be read of a text before its models are known, or raises InvalidRule."""
+    with _reporting(text):
+        name, scope, _, kind = syntax_tree(_without_mark(text), "rule").children
+        tokens = [scope.children[1]] if scope.children[0] == "model" else []
+        creations = [each.children for each in kind.children[3:] if each.data == "create"]
+        tokens += [model for label, model, *_ in creations if label is None]
+        return Heading(str(name), [name_of(each) for each in tokens])
 
 
 def parse_rule(text: str) -> RuleDefinition:
     """Returns the rule of a text, with every bare name as a reported property.
 
     It is of the first edition unless the text says `edition 2` or uses something of the second.
-    It looks at no model. To add a rule, take the definition that `check_rule` returns.
+    It looks at no model, and protects only what the text names. To add a rule, take the definition
+    that `check_rule` returns.
 
     Raises:
         InvalidRule: with the first error of syntax or form.
@@ -43,17 +63,17 @@ def parse_rule(text: str) -> RuleDefinition:
     return parse_with_positions(text)[0]
 
 
-def outline(text: str) -> RuleDefinition:
+def outline(text: str, model_names: ModelNames = _NO_MODELS) -> RuleDefinition:
     """Returns the rule of a text in any valid reading, to learn which twins and models it names.
 
     Raises:
         InvalidRule: as `parse_rule` does.
     """
     try:
-        return parse_rule(text)
+        return parse_with_positions(text, model_names=model_names)[0]
     except InvalidRule:
         with suppress(InvalidRule):
-            return parse_with_positions(text, has_before=lambda _scope: True)[0]
+            return parse_with_positions(text, None, lambda _scope: True, model_names)[0]
         raise
 
 
@@ -61,7 +81,7 @@ def parse_expression(text: str) -> Expression:
     """Returns the expression of a text, or raises InvalidRule."""
     message = Expression()
     with _reporting(text):
-        fill_expression(message, syntax_tree(text, "expression"), Positions())
+        fill_expression(message, syntax_tree(text, "expression"), Positions(_NO_MODELS))
     return message
 
 
@@ -69,6 +89,7 @@ def parse_with_positions(
     text: str,
     default_edition: int | None = None,
     has_before: Callable[[RuleDefinition], bool] | None = None,
+    model_names: ModelNames = _NO_MODELS,
 ) -> tuple[RuleDefinition, Positions]:
     """Returns the rule of a text and where its parts stand, or raises InvalidRule.
 
@@ -76,8 +97,9 @@ def parse_with_positions(
         text: The rule's file.
         default_edition: As in `check_rule`.
         has_before: Whether the twins of a scope have a value that is called `before`.
+        model_names: What the short names of models stand for.
     """
-    definition, positions = RuleDefinition(), Positions()
+    definition, positions = RuleDefinition(), Positions(model_names)
     with _reporting(text):
         # Some editors begin a file with a byte order mark.
         name, scope, terms, kind = syntax_tree(_without_mark(text), "rule").children
@@ -152,12 +174,16 @@ def _fill_terms(definition: RuleDefinition, tree: Branch, positions: Positions) 
 
 def _add_protected(definition: RuleDefinition, tokens: list[Branch], positions: Positions) -> None:
     for token in tokens:
-        if token not in PROTECTABLE:
+        if token not in (*PROTECTABLE, NOTHING):
             fault = f"a rule protects {', '.join(PROTECTABLE[:-1])} or {PROTECTABLE[-1]}"
-            raise TextError(token.start_pos, f"{fault}; write some of these, with commas")
+            advice = f"write some of these, with commas, or {NOTHING}"
+            raise TextError(token.start_pos, f"{fault}; {advice}")
         positions.protected[str(token)] = token
         positions.mark(token, token.start_pos)
-    definition.second.protects[:] = sorted(positions.protected)
+        if NOTHING in positions.protected and len(positions.protected) > 1:
+            fault = f'"protects {NOTHING}" stands alone; remove it, or the other words'
+            raise TextError(token.start_pos, fault)
+    definition.second.protects[:] = sorted(positions.protected.keys() - {NOTHING})
 
 
 def _add_parties(tokens: list[Branch], positions: Positions) -> None:
@@ -215,7 +241,7 @@ def _fill_scope(definition: RuleDefinition, tree: Branch, positions: Positions) 
         if kind == "twin":
             definition.twin_id = watched_id(name_of(subject))
         else:
-            definition.model = names.model(name_of(subject))
+            definition.model = _model(subject, positions, is_label=kind == "label")
     if not (definition.twin_id or definition.model):
         raise TextError(subject.start_pos, "the model is empty; write its id or label")
     if subtypes is not None:
@@ -225,6 +251,19 @@ def _fill_scope(definition: RuleDefinition, tree: Branch, positions: Positions) 
             raise TextError(subtypes.start_pos, f"{fault}; {advice}")
         definition.second.subtypes = True
         positions.novelties.append((subtypes.start_pos, "and subtypes"))
+
+
+def _model(token: Branch, positions: Positions, *, is_label: bool) -> str:
+    """Returns the id or free label that a name in quotes stands for."""
+    with _as_ledger_checks(token.start_pos):
+        name = names.model(name_of(token))
+    if is_label and name.startswith(CHECKED_PREFIX):
+        raise TextError(token.start_pos, "this is the id of a model, and not a free label")
+    try:
+        return name if is_label else positions.model_names.resolve(name)
+    except AmbiguousModel as error:
+        advice = f"write the model's id, or label {cite(name)} for the label"
+        raise TextError(token.start_pos, f"{error.detail}; {advice}") from None
 
 
 def _fill_when(when: When, tree: Branch, positions: Positions) -> None:
@@ -304,9 +343,8 @@ def _fill_send(action: RuleAction, positions: Positions, *children: Branch) -> N
 
 
 def _fill_create(action: RuleAction, positions: Positions, *children: Branch) -> None:
-    model, relationship, assignments = children
-    with _as_ledger_checks(model.start_pos):
-        action.create.model = names.model(name_of(model))
+    label, model, relationship, assignments = children
+    action.create.model = _model(model, positions, is_label=label is not None)
     action.create.relationship = _relationship(relationship)
     for each in assignments.children if assignments else ():
         _fill_assignment(action.create.assignments.add(), each, positions)

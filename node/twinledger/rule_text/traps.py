@@ -12,12 +12,17 @@ from typing import Final
 from twinledger.ledger.errors import LedgerError
 from twinledger.rule_text.expressions import Positions, nodes_of, reads_of
 from twinledger.rule_text.inference import Report
-from twinledger.rule_text.model_types import TwinModel, own_path, previous_advice, relationship_of
+from twinledger.rule_text.model_types import TwinModel, own_path, relationship_of
 from twinledger.twins.rules.deciding import Budget, holds
 from twinledger.twins.rules.definitions import READINGS, RESULTS, SETTINGS, Definition, overlap
 from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING
 from twinledger.twins.rules.expressions import BEFORE, read_expression
-from twinledger.twins.rules.printing import print_path, print_read, print_relationship
+from twinledger.twins.rules.printing import (
+    print_path,
+    print_protected,
+    print_read,
+    print_relationship,
+)
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import Expression, RuleDefinition
 
@@ -44,32 +49,31 @@ class Traps:
         self._condition = definition.require if is_require else definition.when.condition
         self._nodes = list(nodes_of(self._condition))
 
-    def warn(self, series: Collection[str], properties: Collection[str]) -> None:
-        """Warns of all that the rule and its model show, given the names that twins have."""
+    def warn(self, series: Collection[str]) -> None:
+        """Warns of all that the rule and its model show, given the series that twins have."""
         if self._definition.HasField("require"):
             self._of_require()
             self._of_absence()
         elif self._definition.HasField("when"):
             self._of_when()
         self._of_several_targets()
-        self._of_bare_names(series, properties)
-        if self._model is None and self._positions.edition is None:
-            self._of_before(properties)
         if self._is_second:
             self._of_several_series(series)
-        if self._positions.protected:
+        if self._definition.second.protects:
             with suppress(LedgerError):  # the check reports that
                 self._of_protection(read_definition(self._definition))
 
     def _of_protection(self, rule: Definition) -> None:
-        protected = self._positions.protected
-        for word, part in protected.items():
+        for word, part in self._positions.protected.items():
             if not rule.protectable(word):
                 self._report.warn(part, f"this rule has no {word} to protect; leave the word out")
+        protected = self._definition.second.protects
         settings = {*rule.protectable(SETTINGS)} - {*rule.protectable(RESULTS)}
         if READINGS in protected and SETTINGS not in protected and settings:
             fault = f"one side can still change {print_path(min(settings))}, which the rule reads"
-            self._report.warn(protected[READINGS], f'{fault}; add "{SETTINGS}" to prevent that')
+            advice = f'to prevent that, write "protects {print_protected([*protected, SETTINGS])}"'
+            part = self._positions.protected.get(READINGS) or self._positions.first_party
+            self._report.warn(part, f"{fault}; {advice}")
 
     def _of_require(self) -> None:
         nodes, report, second = self._nodes, self._report, self._definition.second
@@ -159,43 +163,6 @@ class Traps:
                 if self._model.compiled.relationship_rule(relationship).max_multiplicity != 1:
                     return print_relationship(relationship)
         return ""
-
-    def _of_bare_names(self, series: Collection[str], properties: Collection[str]) -> None:
-        """Warns of names that were taken for properties because no model says otherwise."""
-        model, seen = self._model, set[str]()
-        own_series = series if model is None else model.series()
-        for read in self._positions.bare_reads:
-            section, _, path = own_path(read.read).partition("/")
-            relationship, text = relationship_of(read.read), print_read(read.read)
-            is_silent = any(read is each for each in self._positions.silent)
-            if section != "reported" or read.read in seen:
-                continue
-            if relationship:
-                is_doubtful = path in own_series and not (model and model.target(relationship))
-            elif model is not None or any(overlap(path, each) for each in properties):
-                continue
-            else:
-                is_doubtful = is_silent
-            seen.add(read.read)
-            if is_doubtful:
-                as_series = print_read(read.read.replace(f"reported/{path}", f"{_SERIES}{path}"))
-                fault = f"no model says what this is, so it means the property {text}"
-                self._report.guess(read, f"{fault}; for a series write {as_series}")
-            elif advice := previous_advice(read.read, is_second=self._is_second):
-                self._report.warn(read, f"this means the property {text}{advice}")
-
-    def _of_before(self, properties: Collection[str]) -> None:
-        """Warns of a ``before.NAME`` that may be a property, as it is in the first edition."""
-        reads = [*reads_of(self._definition)]
-        known = [*(each.read for each in reads), *(f"reported/{each}" for each in properties)]
-        for read in reads:
-            path = read.read.removeprefix(BEFORE)
-            if path.startswith("reported/") and not any(overlap(path, each) for each in known):
-                known.append(path)
-                own = print_read(path.replace("/", f"/{BEFORE}", 1))
-                fault = f"this means the previous value of {print_read(path)}"
-                advice = f'write {own} for a property, or "edition 2" if that is right'
-                self._report.guess(read, f"{fault}; {advice}")
 
     def _of_several_series(self, series: Collection[str]) -> None:
         known = series if self._model is None else self._model.series()

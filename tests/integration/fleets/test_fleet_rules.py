@@ -88,10 +88,9 @@ def test_a_watcher_gets_nothing_more_once_its_fleet_grant_is_dropped(
         assert (update.twin_id, update.version) == ("w-2", start + 1)
 
 
-def test_a_short_name_and_other_mistakes_are_pointed_out(site: Site):
-    output = site.type("access", "grant", "--model", "Pack", DEVICES, "read")
-    assert "No twin of utility has the free label Pack" in output
-    assert f"name its id: {PACK}" in output
+def test_an_unused_label_and_other_mistakes_are_pointed_out(site: Site):
+    output = site.type("access", "grant", "--model", "Pak", DEVICES, "read")
+    assert "No twin of utility has the free label Pak" in output
     site.fail("MODEL_NOT_FOUND", "access", "grant", "--model", "dtmi:utility:X;1", DEVICES, "read")
     site.fail("name no TWIN", "access", "grant", "w-1", "--model", PACK, DEVICES, "read")
     site.fail("MEMBER_NOT_FOUND", "access", "list", "--model", PACK, "--owner", "nobody")

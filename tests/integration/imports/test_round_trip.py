@@ -32,8 +32,7 @@ def filled(ledger):
     )
     twins = ledger.twins
     twins.create("pump-7", model=PUMP, set={"head": 4, "motor/rpm": 1450}, desired={"head": 5})
-    with pytest.warns(LedgerWarning, match="free label"):  # and it must stay one
-        twins.create("AHU 1/2", model="Pump", set={f"v {n}": it for n, it in enumerate(VALUES)})
+    twins.create("AHU 1/2", model="label:Pump", set={f"v {n}": it for n, it in enumerate(VALUES)})
     twins.create("=A1+B2-M1", set={"Flow [l/s]": 1, "site/town": "Ulm"})
     twins.relate("pump-7", "feeds", "AHU 1/2")
     twins.relate("=A1+B2-M1", "located in", "pump-7")

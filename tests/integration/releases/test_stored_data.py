@@ -7,6 +7,7 @@ import asyncio
 import hashlib
 import json
 import math
+import re
 import shutil
 import sqlite3
 from collections.abc import Iterator
@@ -174,6 +175,14 @@ def still_listed(old: Any, path: str) -> Any:
     return old
 
 
+def without_defaults(new: Any) -> Any:
+    """Leaves out of a rule's text what a release left to its defaults, also in a row's `repr`."""
+    if not isinstance(new, str):
+        return new
+    lines = re.sub(r"(\n|\\n)(edition 1|protects nothing)(?=\n|\\n)", "", new)
+    return lines.replace('for label "', 'for model "').replace('create label "', 'create "')
+
+
 def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str]:
     """Yields what the new answer lacks or says otherwise.
 
@@ -181,7 +190,7 @@ def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str
     A sentence of a summary may be followed by further ones. A cursor in a history may lie earlier,
     so that a stream from it drops nothing of its transaction. A ranking may have further warnings.
     """
-    old = still_listed(old, path)
+    old, new = still_listed(old, path), without_defaults(new)
     if "/ranking/" in path and path.endswith(".warnings"):
         new = [each for each in new if each in old]
     if isinstance(old, dict) and isinstance(new, dict):

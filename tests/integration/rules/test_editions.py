@@ -11,7 +11,16 @@ import pytest
 from tests.support.cli.user import User
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.followed import node_in
-from twinledger.client import Code, Identity, InvalidRule, SyncLedger, connect, connect_sync
+from twinledger import testing
+from twinledger.client import (
+    Code,
+    Identity,
+    InvalidRule,
+    LedgerError,
+    SyncLedger,
+    connect,
+    connect_sync,
+)
 from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.twins.rules.printing import print_rule
 
@@ -58,6 +67,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
         with connect_sync(profile=profile, identity=admin) as ledger:
             ledger.models.add(folder / "models.json")
             assert not ledger.rules.add(OLD).checked.notes
+            ledger.twins.create("repair-1", model="Repair", set={"before": {"size": 3}})
             ledger.rules.add(PHOTO)
             with refused(Code.PROTOCOL_TOO_OLD):
                 ledger.rules.check(SILENT)
@@ -114,23 +124,39 @@ def test_bare_names_are_resolved_by_the_models_of_both_twins(world: World):
 
 def test_before_is_a_property_where_the_twins_of_a_label_have_one(world: World):
     text = PHOTO.replace("photo", "picture")
-    assert "before.reported.size" in print_rule(world.ledger.rules.check(text).definition)
-    world.ledger.twins.create("repair-1", model="Repair", set={"before": {"size": 3}})
-    assert "reported.before.size" in print_rule(world.ledger.rules.check(text).definition)
+    assert "reported.before.size" in world.ledger.rules.check(text).text
+    world.ledger.twins.create("scratch-1", model="Scratch", set={"size": 3})
+    assert (
+        "before.reported.size" in world.ledger.rules.check(text.replace("Repair", "Scratch")).text
+    )
 
 
-def test_adding_warns_where_before_may_be_a_property_that_no_twin_has_yet(world: World):
-    text = PHOTO.replace("photo", "dent").replace("Repair", "Dent")
-    assert world.type("add", text).count("write reported.before.size for a property") == 1
-    for clear in (text.replace(" require", " edition 2 require"), f"{text} || size > 0"):
-        assert not world.ledger.rules.check(clear).guesses
+def test_before_is_refused_where_it_may_be_a_property_that_no_twin_has_yet(world: World):
+    with pytest.raises(InvalidRule, match=r"or before\.reported\.size .* reported\.before\.size"):
+        world.ledger.rules.add(PHOTO.replace("photo", "dent").replace("Repair", "Dent"))
 
 
-def test_adding_warns_of_what_only_the_ledger_and_the_bare_names_show(world: World):
-    output = world.type("add", 'rule mute for model "Fan" when silent(t) for 1h then raise a')
-    assert output.count("for a series write telemetry.t") == 1
+def test_the_printed_text_of_a_stored_rule_gives_the_same_rule_under_another_name(world: World):
+    stored = world.ledger.rules.get("photo")
+    copy = world.ledger.rules.add(stored.text.replace("rule photo", "rule copy")).checked.definition
+    copy.name = "photo"
+    assert copy == stored.definition
+
+
+def test_parties_under_protocol_2_need_the_vote_or_the_words_that_opt_out():
+    text = 'rule pact for model "Box" ends only with utility when telemetry.t > 8 then raise warm'
+    with testing.TestLedger(["utility"], protocol=2) as site:
+        rules = site.client("utility").rules
+        with pytest.raises(LedgerError, match=r'"protects nothing".*--protocol 3') as raised:
+            rules.add(text)
+        assert raised.value.code is Code.PROTOCOL_TOO_OLD
+        assert rules.add(text.replace(" when", " protects nothing when")).added
+        assert not rules.add(rules.get("pact").text).added
+
+
+def test_adding_warns_of_what_only_the_ledger_shows(world: World):
     world.ledger.rules.add('rule heat for model "Fan" derive heat = telemetry.t')
-    output = world.type("add", 'rule hot for model "Fan" when heat > 8 then raise a')
+    output = world.type("add", 'rule hot for model "Fan" when reported.heat > 8 then raise a')
     assert output.count("the rule heat derives reported.heat only from the last sample") == 1
     with pytest.raises(InvalidRule, match="did you mean utility"):
         world.ledger.rules.add('rule a for model "Fan" ends only with utilty require true')

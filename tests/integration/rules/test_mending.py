@@ -111,7 +111,9 @@ def test_a_party_approves_the_mend_of_two_hours(site):
 
 
 def test_a_party_approves_after_a_late_sample_in_the_hour_before(site):
-    ledger, name = meter(site, {0: 100, 10: 101, 70: 10_200}, f"ends only with maker {NEVER_FALLS}")
+    ledger, name = meter(
+        site, {0: 100, 10: 101, 70: 10_200}, f"ends only with maker protects nothing {NEVER_FALLS}"
+    )
     correct = "twin", "correct", name, "kwh", at(70).isoformat(), 102, "--reason", "typo"
     invoke(*correct, "--ask", "--profile", site.profile_file("plant"))
     ledger.twins.record(name, {"kwh": [(at(20), 101)]})
@@ -121,7 +123,7 @@ def test_a_party_approves_after_a_late_sample_in_the_hour_before(site):
 
 def test_a_period_that_stops_for_the_parties_is_finished_by_asking_them(site):
     readings = {0: 100, 60: 101, 120: 102, 180: 103}
-    ledger, name = meter(site, readings, f"ends only with maker {NEVER_FALLS}")
+    ledger, name = meter(site, readings, f"ends only with maker protects nothing {NEVER_FALLS}")
     with pytest.warns(LedgerWarning, match="Only one hour was tried"):
         ledger.twins.withdraw(name, "kwh", at(60), until=at(240), reason="off", dry_run=True)
     done = "2 changes: done with the hours of 2020-03-02T01:00Z through 2020-03-02T02:00Z; repeat"

@@ -88,7 +88,7 @@ def test_an_import_says_beforehand_and_afterwards_what_is_left_out(site, tmp_pat
 
 
 def test_one_call_retries_each_skipped_part_once(site):
-    ledger, name = ruled(site, "when recalled then set defective = true on each includes")
+    ledger, name = ruled(site, "when reported.recalled then set defective = true on each includes")
     parts, operators = [f"{name}-{each}" for each in "abc"], "member:plant:operator"
     for each in parts:
         ledger.twins.create(each)

@@ -224,7 +224,7 @@ HEAT = "telemetry.heat > 90"
         (["derive desired.running = telemetry.heat < 90"], [95, 60], [60, 95]),
         ([f"derive hot = {HEAT}", "when reported.hot then send stop within 1m"], [60], [95]),
         (
-            [f"when {HEAT} then set hot = true", "derive desired.running = !has(hot)"],
+            [f"when {HEAT} then set hot = true", "derive desired.running = !has(reported.hot)"],
             [60],
             [95, 60],
         ),
@@ -232,7 +232,10 @@ HEAT = "telemetry.heat > 90"
         ([f"when {HEAT} for 12m then send stop within 1m"], [60], [60, 95]),
         ([f"when {HEAT} && desired.running then send stop within 1m"], [60], [95]),
         (
-            [f"when {HEAT} for 2m then set hot = true", "derive desired.running = !has(hot)"],
+            [
+                f"when {HEAT} for 2m then set hot = true",
+                "derive desired.running = !has(reported.hot)",
+            ],
             [60],
             [95],
         ),
@@ -271,7 +274,7 @@ def test_the_rule_of_a_related_twin_is_seen(machine, site, tmp_path, is_read):
         machine.ledger.twins.relate(pump.id, "watches", machine.id)
     else:
         machine.rules(f"when {HEAT} then set hot = true on feeds")
-        pump.rules("derive desired.running = !has(hot)")
+        pump.rules("derive desired.running = !has(reported.hot)")
         machine.ledger.twins.relate(machine.id, "feeds", pump.id)
     machine.ledger.linearize()
     assert pump.id in machine.refuses(lambda: machine.record(log(60, 95))).detail
@@ -424,9 +427,9 @@ def test_the_rule_of_a_twin_three_relationships_away_is_seen(machine, site, tmp_
     chain = [machine, *(Machine(site, tmp_path) for _ in range(3))]
     for source, target in pairwise(chain):
         machine.ledger.twins.relate(source.id, "feeds", target.id)
-        condition = HEAT if source is machine else "has(hot) for 1s"
+        condition = HEAT if source is machine else "has(reported.hot) for 1s"
         source.rules(f"when {condition} then set hot = true on feeds")
-    chain[-1].rules("derive desired.running = !has(hot)")
+    chain[-1].rules("derive desired.running = !has(reported.hot)")
     machine.refuses(lambda: machine.record(log(60, 95)))
 
 
@@ -505,7 +508,7 @@ def test_a_twin_that_gets_its_first_rule_by_a_migration_keeps_its_values_and_tar
 
 def test_what_a_corrected_recent_sample_sets_commands_nothing_either(machine):
     machine.record([(recent := ago(2), 60.0), (ago(0), 60.0)])
-    machine.rules(f"when {HEAT} then set hot = true", "derive desired.running = !has(hot)")
+    machine.rules(f"when {HEAT} then set hot = true", "derive desired.running = !has(reported.hot)")
     twins = machine.ledger.twins
     machine.refuses(lambda: twins.correct(machine.id, "heat", recent, 95.0, reason="r"))
 

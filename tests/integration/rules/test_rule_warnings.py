@@ -97,7 +97,7 @@ def test_a_sale_names_the_rule_that_ends_by_every_way(world: World, tmp_path: Pa
 
 def test_a_missing_right_is_named_on_accepting_buying_and_rejecting(world: World):
     ledger, lack = world.utility, "lacks the permission read at reported/soh of"
-    world.partner.rules.add('rule plausible for model "Cell" require soh <= 100')
+    world.partner.rules.add('rule plausible for model "Cell" require reported.soh <= 100')
     world.partner.twins.create("cell-2", model="Cell", set={"soh": 1})
     ledger.catch_up()
     ledger.twins.create("cell-1", model="Cell")
@@ -124,7 +124,9 @@ def test_an_action_that_cannot_reach_its_target_warns_before_and_after(world: Wo
     ledger = world.utility
     ledger.submit(ops.create_twin("lot", model="Lot"), ops.create_twin("a"), ops.create_twin("b"))
     ledger.submit(ops.relate("lot", "includes", "a"), ops.relate("lot", "includes", "b"))
-    rule = 'rule recall for model "Lot" when recalled then set defective = true on includes'
+    rule = (
+        'rule recall for model "Lot" when reported.recalled then set defective = true on includes'
+    )
     assert "has several includes" in warned(ledger.rules.add, rule, accept=True)
     failure = "utility/recall@1 failed on lot (NO_RELATED_TWIN"
     assert failure in warned(ledger.twins.update, "lot", set={"recalled": True})
@@ -156,7 +158,10 @@ def test_samples_that_a_require_misses_warn_without_a_read_for_each_call(
 
 
 def test_a_private_value_names_the_rules_that_do_not_see_it(world: World):
-    ledger, rule = world.utility, 'rule {} for model "Bike" require !has(torque) || torque < 80'
+    ledger, rule = (
+        world.utility,
+        'rule {} for model "Bike" require !has(reported.torque) || reported.torque < 80',
+    )
     ledger.submit(ops.create_twin("bike", model="Bike"), ops.create_twin("cart"))
     ledger.rules.add(rule.format("torque"), accept=True)
     assert not warned(ledger.content.set, "cart", {"torque": 500})
@@ -170,7 +175,7 @@ def test_a_private_value_names_the_rules_that_do_not_see_it(world: World):
 def test_retiring_a_target_or_adding_a_second_names_the_rule_that_fails(world: World):
     ledger = world.utility
     ledger.submit(*(ops.create_twin(each, model="Frame") for each in ("frame", "old", "new")))
-    rule = 'rule bent for twin "frame" when bent then set bent = true on fork'
+    rule = 'rule bent for twin "frame" when reported.bent then set bent = true on fork'
     ledger.rules.add(rule, accept=True)
     assert not warned(ledger.twins.relate, "frame", "fork", "old")
     second, retirement = ops.relate("frame", "fork", "new"), ops.retire_twin("old")
@@ -183,7 +188,9 @@ def test_retiring_a_target_or_adding_a_second_names_the_rule_that_fails(world: W
 def test_a_warning_after_the_effect_is_never_raised(world: World):
     ledger = world.utility
     ledger.twins.create("bell")
-    ledger.rules.add('rule ring for twin "bell" when n > 0 then set x = 1 on none', accept=True)
+    ledger.rules.add(
+        'rule ring for twin "bell" when reported.n > 0 then set x = 1 on none', accept=True
+    )
     with warnings.catch_warnings(record=True, action="error", category=LedgerWarning) as caught:
         with pytest.raises(LedgerWarning, match="would fail"):
             ledger.simulate(ops.update_twin("bell", set={"n": 1}))

@@ -64,7 +64,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
 
 
 def limit(name: str, speed: int) -> str:
-    return f'rule {name} for model "{name}" require speed < {speed}'
+    return f'rule {name} for model "{name}" require reported.speed < {speed}'
 
 
 def test_the_advice_leads_from_a_file_to_work_orders(world: World):
@@ -137,7 +137,7 @@ def test_a_faulty_rule_is_explained_alike_with_and_without_a_ledger(world: World
 
 
 def test_without_a_model_a_bare_name_means_the_series_that_the_twins_have(world: World):
-    world.ledger.twins.create("plain-1", model="Plain")
+    world.ledger.twins.create("plain-1", model="Plain", set={"top": 2})
     world.ledger.twins.record("plain-1", {"level": [(0, 1.0)]})
     for scope in ('twin "plain-1"', 'model "Plain"'):
         definition = world.ledger.rules.check(f"rule r for {scope} require level < top").definition
@@ -152,7 +152,8 @@ def test_a_right_is_missing_where_it_is_revoked_or_needs_a_sign_off(world: World
     ledger.twins.relate("guarded-1", "feeds", "valve-1")
     ledger.access.revoke("guarded-1", "everyone:operator", [Permission.READ], path="reported/a")
     ledger.access.sign_off("valve-1", 1, ["member:utility"], [Permission.WRITE], path="desired")
-    text = 'rule r for twin "guarded-1" when a > b then set desired.open = false on feeds raise hot'
+    text = 'rule r for twin "guarded-1" when reported.a > reported.b'
+    text += " then set desired.open = false on feeds raise hot"
     rights = ledger.rules.rights("r@1", ledger.rules.check(text).definition)
     assert [(each.twin_id, each.path, each.sign_off) for each in rights.missing] == [
         ("guarded-1", "reported/a", False),

@@ -541,7 +541,7 @@ class FakeNode(
         raise NotImplementedError  # it needs real execution
 
     def ListModels(self, request: Any, context: Any) -> Any:
-        raise NotImplementedError
+        return consortium_service_pb2.ListModelsResponse()
 
     def ListRules(self, request: Any, context: Any) -> Any:
         return consortium_service_pb2.ListRulesResponse()

@@ -15,5 +15,5 @@ def test_the_manual_explains_each_code_of_a_finding():
     pages = "".join(
         (ROOT / "docs" / each).read_text("utf-8") for each in ("writing.md", "rules.md")
     )
-    assert "MODEL_IS_LABEL" in codes
+    assert "FLEET_IS_EMPTY" in codes
     assert sorted(each for each in codes if f"`{each}`" not in pages) == []

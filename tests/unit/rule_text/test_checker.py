@@ -235,16 +235,37 @@ def test_a_rule_names_the_subtypes_and_later_versions_that_have_no_copy_of_it():
     assert f"later versions: {newer};" in pitfall.message
 
 
-@pytest.mark.parametrize("label", ["Machine", "machine;1", "acme:Machine"])
-def test_a_rule_says_that_a_short_name_is_not_the_registered_model(label):
-    for text in (
-        f'rule a for model "{label}" require true',
-        f'rule a for twin "t" when hot then create "{label}" related by a',
-    ):
-        (pitfall,) = check_rule(text, parents={MACHINE: []}).pitfalls
-        assert f"{label!r} is a free label" in pitfall.message
-        assert MACHINE in pitfall.message
-    assert not check_rule('rule a for model "urn:Machine" require true', models=MODELS).pitfalls
+@pytest.mark.parametrize("name", ["Machine", "machine;1", "acme:Machine"])
+def test_the_short_name_of_a_registered_model_is_that_model(name):
+    text = f'rule a for model "{name}" and subtypes when starts > 1 then raise a'
+    checked = check_rule(text, models=MODELS)
+    assert (checked.definition.model, checked.problems) == (MACHINE, ())
+    text = f'rule a for twin "t" when reported.hot then create "{name}" related by a'
+    assert (
+        check_rule(text, parents={MACHINE: []}).definition.when.actions[0].create.model == MACHINE
+    )
+
+
+def test_a_label_stays_one_if_the_text_says_so_or_no_model_has_its_name():
+    text = 'rule a for label "Machine" when reported.hot then create label "Machine" related by a'
+    stored = check_rule(text, models=MODELS, default_edition=2).definition
+    assert (stored.model, stored.when.actions[0].create.model) == ("Machine", "Machine")
+    assert check_rule(print_rule(stored), models=MODELS).definition == stored
+    other = check_rule('rule a for model "urn:Machine" require true', models=MODELS)
+    assert other.definition.model == "urn:Machine"
+    with pytest.raises(InvalidRule, match="the id of a model"):
+        check_rule(f'rule a for label "{MACHINE}" require true', models=MODELS)
+
+
+def test_an_ambiguous_short_name_is_refused_with_the_candidates():
+    with pytest.raises(InvalidRule) as raised:
+        check_rule(
+            'rule a for model "Machine" require true', parents={MACHINE: [], "dtmi:b:Machine;1": []}
+        )
+    (problem,) = raised.value.problems
+    assert problem.column == 18
+    assert f"{MACHINE}, dtmi:b:Machine;1" in problem.message
+    assert 'label "Machine"' in problem.message
 
 
 def test_what_is_right_gets_neither_an_error_nor_a_warning():
@@ -270,10 +291,10 @@ def test_the_result_of_every_functions_example_passes():
 
 def test_without_a_model_names_have_any_type_and_may_mean_the_twins_series():
     text = 'rule a for twin "pump-7" derive flow = flow.mean + flowing'
-    checked = check_rule(text, twin_model="Pump", series=["flow"])
+    checked = check_rule(text, twin_model="Pump", series=["flow"], properties=["flowing"])
     assert checked.problems == ()
     assert checked.types[-1] == ("telemetry.flow.mean + reported.flowing", "any")
-    assert "from itself" in check_rule(text).problems[0].message
+    assert "from itself" in check_rule(text, properties=["flow", "flowing"]).problems[0].message
 
 
 def test_a_rule_for_one_twin_is_checked_by_that_twins_model():

@@ -49,8 +49,7 @@ def test_a_printed_rule_parses_to_the_same_tree(seed, generate):
         definition = generate(rng)
         text = print_rule(definition)
         assert parse_rule(text) == definition, text
-        stated = print_rule(definition, with_edition=True)
-        assert parse_with_positions(stated, 2, lambda _scope: True)[0] == definition, stated
+        assert parse_with_positions(text, 2, lambda _scope: True)[0] == definition, text
         assert_harmless(text)
 
 
@@ -93,7 +92,7 @@ def test_a_rule_that_the_ledger_would_refuse_still_prints_harmlessly():
         fields: dict[str, Any] = {"when": {"condition": call("list", *nodes), "actions": actions}}
         printed = print_rule(RuleDefinition(name=text, twin_id=text, **fields))
         assert_harmless(printed)
-        assert printed.count("\n") == 8
+        assert printed.count("\n") == 9
 
 
 def test_a_malformed_rule_of_the_second_edition_prints_harmlessly():
@@ -107,7 +106,7 @@ def test_a_malformed_rule_of_the_second_edition_prints_harmlessly():
         fields: dict[str, Any] = {"when": when, "second": second}
         printed = print_rule(RuleDefinition(name="a", twin_id=text, **fields))
         assert_harmless(printed)
-        assert printed.count("\n") == 8
+        assert printed.count("\n") == 9
 
 
 def test_a_variable_called_before_does_not_look_like_a_previous_value():

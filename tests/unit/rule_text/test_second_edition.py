@@ -5,7 +5,17 @@ from typing import Any
 import pytest
 
 from tests.support.twins import build
-from twinledger.rule_text import Checked, check_rule, further_models, outline, parse_rule
+from twinledger.consortium.governance.protocol import Protocol
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.rule_text import (
+    Checked,
+    InvalidRule,
+    check_rule,
+    further_models,
+    outline,
+    parse_rule,
+    require_protocol,
+)
 from twinledger.twins.rules.printing import print_rule
 
 PACK, NEWER, PIPE, PHOTO = (
@@ -75,7 +85,9 @@ def test_ordinary_rules_get_neither_an_error_nor_a_warning():
 
 
 def test_previous_and_related_values_have_the_types_of_their_models():
-    checked = check("when before.temperature > related(feeds).flow then raise a(related(holds).b)")
+    checked = check(
+        "when before.temperature > related(feeds).flow then raise a(related(holds).reported.b)"
+    )
     assert [each for each in checked.types if ">" not in each[0]] == [
         ("before.telemetry.temperature", "double in degreeCelsius"),
         ("related(feeds).telemetry.flow", "double in litrePerSecond"),
@@ -91,6 +103,10 @@ ERRORS = {
     "require state ^== before.cycles": "never equal",
     "require state ^== related(feeds).flow": "never equal",
     "require ^related(feed).flow > 1": "did you mean feeds?",
+    "when ^related(feeds).flaw > 1 for 1s then raise a": "write related(feeds).telemetry.flaw",
+    "when ^related(holds).pressure > 1 then raise a": "write related(holds).telemetry.pressure",
+    "ends only with ^maker when related(feeds).flow > 1 then raise a": '"protects alarms"',
+    "ends only with ^maker when recalled then set defective = true on feeds": "protects nothing",
     "when silent(^temperatur) for 1h then raise a": "did you mean temperature?",
     "when recalled then set defective = ^recaled on each includes": "did you mean recalled?",
     "ends only with ^makr require true": "did you mean maker?",
@@ -100,14 +116,14 @@ WARNINGS = {
     "require ^cycles >= before.cycles": "begin with !has(before.reported.cycles) ||",
     "when temperature > ^pressure for 1m then raise a": "only if one transaction records both",
     "^when temperature > 8 then raise a": "at most once in",
+    "ends only with ^maker when temperature > heat for 1m then raise a": "readings, settings,",
 }
 PITFALLS = {
     "require ^!has(cycles) || cycles >= before.cycles": "whoever deletes reported.cycles",
     "require !has(before.cycles) || cycles ^> before.cycles": "as it is; write >=",
     "require !has(^related(feeds).flow) || related(feeds).flow > 1": "only when this twin changes",
     "when ^related(includes).defective then raise a": "the model allows several includes",
-    "when ^related(feeds).flaw > 1 for 1s then raise a": "did you mean flow?",
-    "when ^related(holds).pressure > 1 then raise a": "write related(holds).telemetry.pressure",
+    "when ^related(feeds).reported.flaw > 1 for 1s then raise a": "did you mean flow?",
     "when recalled then ^set defective = true on includes": 'write "on each includes"',
     "when recalled then set ^defect = true on each includes": "did you mean defective?",
     "when recalled then set defective = ^1 on each includes": "does not fit",
@@ -137,14 +153,66 @@ def test_limits_that_leave_one_value_are_not_called_impossible():
     assert not check("follows the twin require has(heat) && heat >= 8 && heat <= 8").warnings
 
 
-def test_without_a_model_doubtful_names_are_warned_of_unless_twins_have_them():
+def test_without_a_model_a_bare_name_is_refused_unless_twins_have_it():
     for marked, words, known in (
-        ("when silent(^t) for 1h then raise a", "for a series write telemetry.t", "t"),
-        ("when t > ^old.t then raise a", "write before.t", "old"),
+        ("when ^t > 8 || t < 2 then raise a", "telemetry.t for a series, or reported.t for", "t"),
+        ("when silent(^t) for 1h then raise a", "write telemetry.t for a series", "t"),
+        ("require ^before.t > 1", "write before.telemetry.t for a series", "t"),
+        ("when telemetry.t > ^old.t then raise a", "write before.t", "old"),
         ("edition 1 derive d = ^before.t", '"edition 2", which needs protocol 2,', "before/t"),
     ):
-        assert_one(check(marked.replace("^", ""), "Pack-a").warnings, marked, words)
-        assert not check(marked.replace("^", ""), "Pack-a", properties=[known]).warnings
+        body = marked.replace("^", "")
+        assert_one(check(body, "Pack-a", series=["u"], properties=["v"]).problems, marked, words)
+        assert not check(body, "Pack-a", properties=[known]).problems
+        assert not check(body, "Pack-a", series=[known]).problems
+
+
+QUARANTINE = 'when temperature > 8 for 10m then raise warm set state = "bad"'
+
+
+@pytest.mark.parametrize(
+    ("body", "protected"),
+    [
+        (f"ends only with maker {QUARANTINE}", ["alarms", "readings", "results"]),
+        ("ends only with maker derive heat = temperature * 2", ["readings", "results"]),
+        ("ends only with maker when recalled then raise a", ["alarms"]),
+        (f"ends only with maker require {GUARDED}", []),
+        (f"ends only with maker protects alarms {QUARANTINE}", ["alarms"]),
+        (f"ends only with maker protects nothing {QUARANTINE}", []),
+        (f"follows the twin {QUARANTINE}", []),
+    ],
+)
+def test_parties_protect_readings_results_and_alarms_unless_the_text_says_otherwise(
+    body, protected
+):
+    checked = check(body)
+    assert (checked.problems, checked.definition.second.protects) == ((), protected)
+    assert (
+        check_rule(checked.text, models=MODELS, default_edition=2).definition == checked.definition
+    )
+
+
+@pytest.mark.parametrize("terms", ["edition 1", "ends only with maker"])
+def test_the_text_of_a_rule_that_an_earlier_release_stored_gives_the_same_rule(terms):
+    stored = parse_rule(f'rule a for model "Pack" {terms} when temperature > 8 then raise warm')
+    assert check_rule(print_rule(stored), models=MODELS, default_edition=2).definition == stored
+
+
+def test_nothing_cannot_be_protected_together_with_something():
+    with pytest.raises(InvalidRule, match="stands alone"):
+        check(f"ends only with maker protects nothing, alarms {QUARANTINE}")
+
+
+def test_a_ledger_that_cannot_protect_names_the_vote_and_the_words_that_opt_out():
+    second = Protocol(version=2, activation_height=0)
+    with pytest.raises(LedgerError) as raised:
+        require_protocol(check(f"ends only with maker {QUARANTINE}").definition, second, 5)
+    assert raised.value.code is Code.PROTOCOL_TOO_OLD
+    assert '"protects nothing"' in raised.value.message
+    assert "propose protocol 3" in raised.value.next_step
+    require_protocol(
+        check(f"ends only with maker protects nothing {QUARANTINE}").definition, second, 5
+    )
 
 
 def test_before_is_the_property_of_a_model_that_has_one_and_under_protocol_1():

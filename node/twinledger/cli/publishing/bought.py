@@ -24,6 +24,7 @@ from twinledger.portal.public.label_choice import PATH, TWIN_PREFIX, LabelChoice
 from twinledger.portal.public.settings import VALUE_PREFIXES, PartRelationship, Publication
 from twinledger.twins.models.describing import parts_by_path
 from twinledger.twins.models.family import abbreviated_by
+from twinledger.twins.models.naming import explicit_name
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _REPORTED, _SERIES = VALUE_PREFIXES
@@ -71,7 +72,7 @@ async def write_choice(ledger: Ledger, stored: StoredChoice, new: LabelChoice) -
         changes = [operations.update_twin(twin_id, set=values, expected_version=twin.version)]
     else:
         twin_id, (model, changes) = await _free_id(ledger), await _model_of_choice(ledger)
-        changes.append(operations.create_twin(twin_id, model=model, set=values))
+        changes.append(operations.create_twin(twin_id, model=explicit_name(model), set=values))
     if stored.choice == LabelChoice():  # mirrors ignore what others write, which would end it
         denied = Permission.WRITE, Permission.TRANSFER
         for subject in ("everyone:operator", "everyone:device"):
@@ -169,7 +170,7 @@ def _keys_of(twin: Twin) -> list[str]:
 
 async def _examples(ledger: Ledger, model: str, count_max: int) -> list[Twin]:
     twins = list[Twin]()
-    listing = ledger.twins.list(owner=company_of(ledger), model=model)
+    listing = ledger.twins.list(owner=company_of(ledger), model=explicit_name(model))
     with redirected(lambda _: None):  # it is meant that other versions are left out
         async with aclosing(listing):
             while len(twins) < count_max and (twin := await anext(listing, None)):

@@ -42,7 +42,6 @@ from twinledger.client.internal.governing import commitments, rule_addition
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.rules.records import require_offered
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -221,7 +220,7 @@ def _print_binding(
 async def _check_warnings(ledger: Ledger, record: RuleRecord) -> list[Finding]:
     """Returns the findings of a check, apart from the problems and pitfalls that the SDK gives."""
     try:
-        checked = await ledger.rules.check(print_rule(record.definition, with_edition=True))
+        checked = await ledger.rules.check(record.text)
     except InvalidRule:
         return []
     except LedgerError as error:

@@ -21,6 +21,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
 from twinledger.rule_text import Checked, InvalidRule, Problem, check_rule, models_named, outline
+from twinledger.twins.models.naming import ModelNames
 
 file_argument = click.argument("file", type=FILE)
 
@@ -76,7 +77,7 @@ def _check_offline(file: Path, model_files: Sequence[Path]) -> Checked:
     if parsed.problems:
         raise InvalidDocuments(parsed.problems)
     models = {each.id: each for each in parsed.models}
-    for model_id in models_named(outline(text)):
+    for model_id in models_named(outline(text, ModelNames(models))):
         if model_id not in models:
             raise LedgerError(Code.BAD_REQUEST, f"no file of --models has the model {model_id}")
     checked = check_rule(text, models=models)

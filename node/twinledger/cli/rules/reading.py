@@ -35,6 +35,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.untrusted import printable
 from twinledger.rule_text.explaining import protection_sentences
+from twinledger.twins.models.naming import is_free_label
 from twinledger.twins.rules.printing import offer_text, print_protected
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
@@ -88,7 +89,7 @@ def _row(rule: RuleVersion) -> tuple[object, ...]:
 
 def _terms(rule: RuleVersion) -> str | None:
     parties = [f"ends only with {', '.join(rule.parties)}"] * bool(rule.parties)
-    protects = [f"protects {print_protected(rule.protects)}"] * bool(rule.protects)
+    protects = [f"protects {print_protected(rule.protects)}"] * bool(rule.parties)
     writes = ["writes without a grant"] * rule.writes_without_grant
     return "; ".join(["follows the twin"] * rule.follows + parties + protects + writes) or None
 
@@ -235,9 +236,10 @@ def _powers(rule: RuleVersion) -> Iterator[str]:
 
 
 def scope_text(definition: RuleDefinition) -> str:
-    """Returns the twins that a rule is for, as `twin ID`, `model ID` or `model ID and subtypes`."""
+    """Returns the twins that a rule is for, such as `twin ID`, `label NAME` or `model ID`."""
     twin_id, subtypes = definition.twin_id, " and subtypes" * definition.second.subtypes
-    return printable(f"twin {twin_id}" if twin_id else f"model {definition.model}{subtypes}")
+    kind = "label" if is_free_label(definition.model) else "model"
+    return printable(f"twin {twin_id}" if twin_id else f"{kind} {definition.model}{subtypes}")
 
 
 def _acceptors(record: RuleRecord) -> str:

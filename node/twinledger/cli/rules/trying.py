@@ -25,7 +25,6 @@ from twinledger.mirror.trials.answers import OutcomeKind, Trial, TrialEpisode, U
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import InvalidRule
-from twinledger.twins.rules.printing import print_rule
 
 _VERSION: Final = re.compile(r"([^/]+/)?[^/]+@[0-9]+")
 _HEADLINES: Final = {
@@ -106,7 +105,7 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
     """
     if _VERSION.fullmatch(str(file)):
         record = connection.run_up_to_date(lambda ledger: ledger.rules.get(str(file)))
-        text = print_rule(record.definition, with_edition=True)
+        text = record.text
         options |= {"member": record.member, "version": record.id}
     else:
         text = read_rule_file(file)

@@ -207,18 +207,15 @@ def is_aside_of_sale(finding: Finding) -> bool:
     return finding == _STILL_STORED or finding.code == "RULE_NEEDS_GRANTS"
 
 
-def fleet_notes(operation: Operation) -> list[str]:
-    """Returns the sentence that says which twins a new fleet right covers, if it is one."""
-    if not (model := operation.put_fleet_rule.model):
-        return []
+def fleet_note(model: str) -> str:
+    """Returns the sentence that says which twins a fleet right for an id or a label covers."""
     kinds = f"the free label {model}"
     if model != fleets.fleet_name(model):
         kinds = f"any version or subtype of {fleets.fleet_name(model)}"
-    note = (
+    return (
         f"This covers every twin with {kinds} that your member owns, now or later, except where a"
         " sign-off for administer guards the path. Every identity can see this right."
     )
-    return [note]
 
 
 def _restricts_reading(operation: Operation) -> bool:

@@ -272,11 +272,11 @@ def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:
 @exampled_command("list", example="twinledger twin list --prefix pump- --devnet D")
 @click.option("--prefix", default="", help="Only twins whose names begin with this.")
 @click.option("--owner", default="", help="Only twins of this member.")
-@click.option("--model", default="", help="Only twins of this model, by its whole id (dtmi:...).")
+@click.option("--model", default="", help="Only twins of this model: its id, short name or label.")
 @click.option(
     "--subtypes",
     is_flag=True,
-    help="Also those of its subtypes and later versions; --model may be a short name then.",
+    help="Also those of its subtypes and later versions.",
 )
 @click.option("--active", is_flag=True, help="Leave retired twins out.")
 @click.option(

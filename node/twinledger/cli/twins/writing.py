@@ -27,7 +27,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import report_json
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import print_warnings, wants_json
-from twinledger.cli.shell.rendering import fleet_notes, read_warnings
+from twinledger.cli.shell.rendering import fleet_note, read_warnings
 from twinledger.cli.shell.sending import Sending
 from twinledger.cli.twins.model_values import Fitter, Values
 from twinledger.client import (
@@ -92,15 +92,19 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
     @functools.wraps(build)
     def submit(*, dry_run: bool, connection: Connection, **arguments: Any) -> None:
         operation = build(**arguments)
-        warnings = read_warnings([operation])
+        warnings, notes = read_warnings([operation]), list[str]()
 
         async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
             warnings.extend(await _unknown_member_warnings(ledger, operation))
+            if name := operation.put_fleet_rule.model:
+                names = await planner_of(ledger).resolver.names([name])
+                notes[:] = [fleet_note(names.resolve(name, any_version=True))]
             return await submit_or_simulate(ledger, [operation], dry_run=dry_run)
 
-        notes = fleet_notes(operation)  # a dry run prints findings only
-        warnings += [Finding("FLEET_SCOPE", it, Weight.NOTE) for it in notes if dry_run]
-        print_result(connection.run(send), warnings, notes=notes)
+        result = connection.run(send)
+        if dry_run:  # it prints findings only
+            warnings += [Finding("FLEET_SCOPE", each, Weight.NOTE) for each in notes]
+        print_result(result, warnings, notes=notes)
 
     return submit
 
@@ -160,8 +164,8 @@ twinledger twin create tank-1 'limits={"low": 0.5, "high": 9.0}' --desired level
 @click.option(
     "--model",
     default="",
-    help="What kind of thing it is, as a free label such as Pump, or as a "
-    "registered model such as dtmi:maker:Pump;1, which every write must then fit.",
+    help="What kind of thing it is: a registered model, such as dtmi:maker:Pump;1 or Pump for"
+    " short, which every write must then fit. Any other name is a free label, as is label:Pump.",
 )
 @_DESIRED
 @holder_options
@@ -180,7 +184,8 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     _creation(typed, *_unfitted(typed))  # finds mistakes before any node is asked
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        values = await Fitter(ledger, typed["twin_id"], typed["model"]).properties(typed)
+        model_id = await planner_of(ledger).resolver.of_new_twin(typed["model"])
+        values = await Fitter(ledger, typed["twin_id"], model_id).properties(typed)
         return await submit_or_simulate(ledger, [_creation(typed, *values)], dry_run=dry_run)
 
     if typed["readers"]:
@@ -209,9 +214,10 @@ async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: boo
     """Creates an empty twin and then puts its values, since content is staged for a twin."""
     refuse_to_ask("it would hold a private value")
     twin_id, empty = typed["twin_id"], _creation(typed, {}, {})
-    values = await Fitter(ledger, twin_id, typed["model"]).properties(typed)
+    model_id = await planner_of(ledger).resolver.of_new_twin(typed["model"])
+    values = await Fitter(ledger, twin_id, model_id).properties(typed)
     # A mistake should leave no empty twin behind.
-    if model := await planner_of(ledger).models.get(typed["model"]):
+    if model := await planner_of(ledger).models.get(model_id):
         for slot, by_path in zip((Slot.REPORTED, Slot.DESIRED), values, strict=True):
             for path, value in by_path.items():
                 model.fit(slot, path, value)
@@ -442,6 +448,7 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
         if any(typed[name] for name in _VALUED) and not typed["public"]:
             require_public(typed, await ledger.content.private_paths(typed["twin_id"]), *_VALUED)
         _unfitted(typed)  # checks their syntax
+        typed["model"] = await planner_of(ledger).resolver.registered(typed["model"])
         reported, desired = await Fitter(ledger, typed["twin_id"], typed["model"]).properties(typed)
         await public_page.warn_if_page_ends(
             ledger, connection.target, typed["twin_id"], model=typed["model"]

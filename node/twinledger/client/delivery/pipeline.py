@@ -38,6 +38,7 @@ from twinledger.client.plans.fitting import WITH_CHANGES
 from twinledger.client.plans.forms import changed_objects
 from twinledger.client.plans.order import Ticket, needed_twins
 from twinledger.client.plans.plan import WritePlan
+from twinledger.client.plans.planner import names_models
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
@@ -151,6 +152,21 @@ class Pipeline:
         is_known = item.deliveries.open or item.id in self._drafted
         return TransactionBody() if is_known else read_body(item)
 
+    async def _resolved(
+        self, item: Draft | SignedTransaction, body: TransactionBody
+    ) -> Draft | SignedTransaction:
+        """Replaces the short names of models in a draft. Raises BAD_MODEL if it cannot."""
+        planner = self._writer.planner
+        if not isinstance(item, Draft):
+            await planner.check_signed(body)
+            return item
+        meant = tuple(body.operations)
+        operations = await planner.resolver.resolved(meant, item.authors[0].member)
+        if operations == meant:
+            return item
+        self._drafted.discard(item.id)
+        return self.draft(operations)
+
     async def _warn(self, bodies: Sequence[TransactionBody]) -> None:
         planner = self._writer.planner
         if findings := await planner.of_bodies(bodies, self._timeout_seconds, pipelined=True):
@@ -163,7 +179,11 @@ class Pipeline:
         plans and sends it. So that it is not overtaken, the same goes for the later drafts of its
         twins, and the next group waits.
         """
-        bodies, ready = [*map(self._body, drafts)], [*drafts]
+        bodies = [*map(self._body, drafts)]
+        if names_models([each for body in bodies for each in body.operations[:]]):
+            drafts = [await self._resolved(*each) for each in zip(drafts, bodies, strict=True)]
+            bodies = [*map(self._body, drafts)]
+        ready = [*drafts]
         meant = {
             at: bodies[at].operations[:] for at, it in enumerate(drafts) if isinstance(it, Draft)
         }

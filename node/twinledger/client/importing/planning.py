@@ -1,7 +1,6 @@
 """Compares staged data with the ledger, and describes the outcome as a plan."""
 
 import asyncio
-import re
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -35,7 +34,6 @@ from twinledger.client.importing.simulations import Simulations
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.standard import Client, Standard
 from twinledger.client.models import packed, parse_documents
-from twinledger.client.plans.labels import label_warning
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.plain_reads import PlainReads
@@ -53,6 +51,7 @@ from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
 from twinledger.twins.models.describing import difference
+from twinledger.twins.models.naming import AmbiguousModel, ModelNames, is_free_label
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
@@ -67,8 +66,6 @@ else:
 _NAMED_MODELS_MAX: Final = 50
 _TURN: Final = 100
 """After so many twins the event loop gets a turn: for Ctrl-C, or for a mirror's other requests."""
-_LABELS_MAX: Final = 1_000
-_SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
 _UNTYPED: Final = " (a free label cannot be added later; for a type such as Pump, add --model)"
 _PROPERTIES: Final = "readers are for samples; every member would see the properties in the files"
 _PUBLISH: Final = "Leave them out, or add --public: the samples stay private. Nothing was recorded."
@@ -350,33 +347,41 @@ class Planner:
         self, comparison: Comparison, entries: dict[str, list[TwinEntry]], models: Sequence[Model]
     ) -> dict[str, str]:
         """Returns what to write for each model that a file names otherwise than the ledger does."""
-        of_tables = {
-            entry.model: entry.is_from_table
+        labels = {
+            entry.model
             for twin_id, of_twin in entries.items()
             for entry in of_twin
-            if entry.model != comparison.models.get(twin_id)
+            if is_free_label(entry.model) and entry.model != comparison.models.get(twin_id)
         }
-        labels = [each for each in of_tables if each and not each.startswith(CHECKED_PREFIX)]
-        known = {each.id for each in models}
-        if any(map(_SHORT_NAME.fullmatch, labels)):  # no list is proven to be complete anyway
-            known.update(await model_parents(PlainReads(self._session)))
+        stored = {it.model for of_twin in entries.values() for it in of_twin if it.has_stored_model}
+        free = labels if "*" in self._request.labels else {*self._request.labels, *stored}
+        new_ids = [each.id for each in models]
+        names = await self._writer.planner.resolver.names(labels - free, new_ids=new_ids)
         model_ids = {}
-        for number, label in enumerate(labels):
-            is_free = number >= _LABELS_MAX or not {label, "*"}.isdisjoint(self._request.labels)
-            meant = [] if is_free else coverage.mistaken_for(label, known)
-            if len(meant) == 1 and of_tables[label]:
-                model_ids[label] = meant[0]
-            elif meant:
-                comparison.warnings.append(label_warning(label, meant))
-            elif not is_label(label):
+        for label in sorted(labels):
+            model = label if label in free else _resolved(names, label)
+            if not is_label(model):
                 with suppress_codes(Code.BAD_TWIN_ID):  # the twin is then refused for its model
-                    model_ids[label] = self._staging.naming.twin_id(label)
+                    model = self._staging.naming.twin_id(model)
+            if model != label:
+                model_ids[label] = model
         for label, model_id in islice(model_ids.items(), _NAMED_MODELS_MAX):
             note = f"the model {label} is written as {model_id}"
-            if model_id in known:
+            if model_id.startswith(CHECKED_PREFIX):
                 note = advising(f"{note}; {label_advice(label)}", "label", weight=Weight.NOTE)
             comparison.notes.append(note)
         return model_ids
+
+
+def _resolved(names: ModelNames, label: str) -> str:
+    """Returns what a type in a file stands for, or raises BAD_MODEL with the option that helps."""
+    try:
+        return names.resolve(label)
+    except AmbiguousModel as error:
+        step = f"Name the model by its id. Otherwise, {label_advice(label)}."
+        raise LedgerError(
+            error.code, message=error.message, fields={"options": "label"}, next_step=step
+        ) from None
 
 
 def _has_properties(comparison: Comparison) -> bool:

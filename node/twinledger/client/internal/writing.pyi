@@ -68,8 +68,7 @@ from twinledger.client.models import read_models as read_models
 from twinledger.client.models import registrations as registrations
 from twinledger.client.plans.doubts import doubts as doubts
 from twinledger.client.plans.forms import FORESEEN as FORESEEN
-from twinledger.client.plans.labels import label_warning as label_warning
-from twinledger.client.plans.labels import labels_of as labels_of
+from twinledger.client.plans.model_names import labels_of as labels_of
 from twinledger.client.plans.rehearsing.history_guard import has_acceptance as has_acceptance
 from twinledger.client.plans.rehearsing.history_guard import old_series as old_series
 from twinledger.client.plans.rehearsing.history_guard import stop as stop

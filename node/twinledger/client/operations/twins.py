@@ -66,7 +66,8 @@ def create_twin(
     Args:
         twin_id: Its id.
         changes: Changes from `set_property`; they apply after `set` and `desired`.
-        model: A registered model (``dtmi:...``), which every write must fit, or a free label.
+        model: A registered model, which every write must fit, or a free label. Submitting
+            replaces a model's short name by its id (``dtmi:...``); signing does not.
         set: Its reported properties, by path.
         desired: Its desired properties, by path.
         observed_at: When the values were observed.

@@ -33,7 +33,7 @@ from twinledger.ledger.receipt import Outcome
 from twinledger.v1.transaction_pb2 import TransactionBody
 
 if TYPE_CHECKING:
-    from twinledger.client.plans import doubts, labels
+    from twinledger.client.plans import doubts, model_names
     from twinledger.client.plans import forms as forms_module
     from twinledger.client.plans import time_checks as time_checks_module
     from twinledger.client.plans.consequences import blind_rules
@@ -45,12 +45,22 @@ else:
     lookout_module = deferred("twinledger.client.plans.consequences.lookout")
     history_guard = deferred("twinledger.client.plans.rehearsing.history_guard")
     blind_rules = deferred("twinledger.client.plans.consequences.blind_rules")
-    labels = deferred("twinledger.client.plans.labels")
+    model_names = deferred("twinledger.client.plans.model_names")
     doubts = deferred("twinledger.client.plans.doubts")
 
 THOROUGH_WRITES: Final = 16
 _THOROUGH_EVERY_SECONDS: Final = 30.0
 _BLINDING: Final = frozenset({"bind_series", "set_private_model", "accept_rule"})
+_WITH_MODELS: Final = frozenset(
+    {
+        "register_model",
+        "create_twin",
+        "migrate_twin",
+        "put_fleet_rule",
+        "delete_fleet_rule",
+        "set_private_model",
+    }
+)
 
 
 class Planner:
@@ -94,8 +104,9 @@ class Planner:
         )
 
     @cached_property
-    def _labels(self) -> "labels.Labels":
-        return labels.Labels(self._session)
+    def resolver(self) -> "model_names.ModelResolver":
+        """Finds the models that short names stand for."""
+        return model_names.ModelResolver(self._session, self._reads)
 
     async def plan(
         self,
@@ -110,7 +121,8 @@ class Planner:
         """Returns the plan of a transaction, which then counts as written unless it is a dry run.
 
         Raises:
-            LedgerError: a time or position is impossible; as `Lookout.before`.
+            LedgerError: a time or position is impossible, or a model's name is ambiguous; as
+                `Lookout.before`.
         """
         meant, member = tuple(operations), authors[0].member if authors else self._member
         plan = WritePlan(meant, (), tuple(authors), current_consent().public, None, meant)
@@ -120,6 +132,9 @@ class Planner:
         is_routine = not (is_thorough or dry_run) and all(map(self.forms.is_routine, meant))
         if is_routine and self.lookout.is_idle(meant):  # as nearly all of a device's writes are
             return plan
+        if names_models(meant):
+            meant = await self.resolver.resolved(meant, member, is_thorough=is_thorough)
+            plan = replace(plan, operations=meant, meant=meant)
         since = self.lookout.read_ahead(meant) if is_thorough and member else math.inf
         try:
             findings = await self.of_values(meant, seconds, dry_run=dry_run)
@@ -211,15 +226,12 @@ class Planner:
         dry_run: bool = False,
         is_backlog: bool = False,
     ) -> list[Finding]:
-        """Returns the findings about times, positions and labels."""
-        findings, has_times, has_labels = list[Finding](), False, False
+        """Returns the findings about times and positions."""
+        findings, has_times = list[Finding](), False
         for each in operations:
             kind = each.WhichOneof("kind")
             has_times |= kind != "update_twin" or each.update_twin.HasField("observed_at_us")
-            has_labels |= kind in ("create_twin", "register_model")
         findings += doubts.doubts(operations, self._session.time.now_us if has_times else 0)
-        if has_labels:
-            findings += await self._labels.warnings(operations, seconds)
         if has_times:
             late = await self.time_checks.warnings(
                 operations, seconds, dry_run=dry_run, is_backlog=is_backlog
@@ -263,6 +275,12 @@ class Planner:
                 findings += [Finding(each.code, each) for each in plan.findings]
         return findings + await self.of_values(every, seconds)
 
+    async def check_signed(self, body: TransactionBody) -> None:
+        """Refuses a signed transaction that would store the short name of a model as a label."""
+        if body.authors and names_models(operations := body.operations[:]):
+            member = body.authors[0].identity.partition("/")[0]
+            await self.resolver.check_signed(operations, member)
+
     def forget(self, operations: Sequence[Operation]) -> None:
         """Notes that operations were not written after all."""
         self.time_checks.forget(operations)
@@ -275,6 +293,11 @@ class Planner:
         except LedgerWarning:
             self.forget(operations)
             raise
+
+
+def names_models(transaction: Sequence[Operation]) -> bool:
+    """Returns whether a transaction names or registers a model."""
+    return not _WITH_MODELS.isdisjoint([each.WhichOneof("kind") for each in transaction])
 
 
 def _has_samples(transaction: Sequence[Operation]) -> bool:

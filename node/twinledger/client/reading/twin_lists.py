@@ -20,9 +20,10 @@ from twinledger.client.reading.twin_requests import matches
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.inputs.findings import findings
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.twins.models.family import abbreviated_by, family
+from twinledger.twins.models.family import Families
+from twinledger.twins.models.naming import LABEL_PREFIX, ModelNames, may_be_short_name
 from twinledger.v1.consortium_service_pb2 import ListModelsRequest
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 
@@ -55,16 +56,29 @@ class Listing:
 
     async def summaries(self, *, as_hints: bool = False) -> AsyncGenerator[TwinSummary]:
         """Yields the twins in the order of their ids; with `as_hints` they are not proven."""
-        name = self._request.model
-        if name and not self._subtypes:
-            async with best_effort(self._session, None):
-                texts = _left_out(name, await model_parents(PlainReads(self._session)))
-                warn(findings("ANSWER_INCOMPLETE", texts, model=name))
-        elif name and len(members := family(name, await model_parents(self._reads))) > 1:
-            self._family, self._request.model = members, ""
+        if self._request.model:
+            await self._choose_models(self._request.model)
         async with aclosing(self.after(self._request.after_id, as_hints=as_hints)) as twins:
             async for twin in twins:
                 yield twin
+
+    async def _choose_models(self, name: str) -> None:
+        """Has the request ask for what a name stands for. Raises AmbiguousModel."""
+        models = frozenset([name.removeprefix(LABEL_PREFIX)])
+        if self._subtypes:
+            parents = await model_parents(self._reads)
+            models = Families(parents).of_all(ModelNames(parents).matching(name))
+        elif may_be_short_name(name):
+            parents = await model_parents(PlainReads(self._session))
+            models = ModelNames(parents).matching(name)
+            warn(_left_out(name, models, parents))
+        else:
+            async with best_effort(self._session, None):
+                warn(_left_out(name, models, await model_parents(PlainReads(self._session))))
+        if len(models) > 1:
+            self._family, self._request.model = models, ""
+        else:
+            (self._request.model,) = models
 
     async def after(self, twin_id: str, *, as_hints: bool = False) -> AsyncGenerator[TwinSummary]:
         """Yields as `summaries` does, but the twins after an id, once that has begun."""
@@ -119,14 +133,12 @@ async def _read_ahead(
         await cancel_and_wait(*reading)
 
 
-def _left_out(name: str, parents: dict[str, list[str]]) -> list[str]:
-    if not (others := family(name, parents) - {name}):
+def _left_out(name: str, listed: frozenset[str], parents: dict[str, list[str]]) -> list[Finding]:
+    if not (others := Families(parents).of_all(listed) - listed):
         return []
-    if abbreviated_by(name, parents):
-        text = f"{name} is a free label here, so this list leaves out twins of {some(others)}"
-    else:
-        text = f"This list leaves out subtypes and later versions of {name}: {some(others)}"
-    return [f"{text}. Add --subtypes (subtypes=True) to include them."]
+    text = f"This list leaves out subtypes and later versions of {name}: {some(others)}"
+    advice = "Add --subtypes (subtypes=True) to include them."
+    return [Finding("ANSWER_INCOMPLETE", f"{text}. {advice}", model=name)]
 
 
 async def for_each(twin_ids: Collection[str], work: Callable[[str], Awaitable[None]]) -> None:

@@ -274,6 +274,7 @@ def _twin(position: Position, entry: Any) -> TwinEntry:
         _values(entry, "desired"),
         _field(entry, "retired", bool, False),
         _field(entry, "successor", str, ""),
+        has_stored_model=True,
     )
 
 

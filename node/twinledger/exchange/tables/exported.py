@@ -187,7 +187,9 @@ def _twin(table: Table, block: Block, index: int) -> Iterator[Record]:
     position = Position(table.name, row[0])
     is_retired = BOOLEANS.get(retired.lower(), False)
     reported, desired = sections.values()
-    yield TwinEntry(position, twin, model, reported, desired, is_retired, successor)
+    yield TwinEntry(
+        position, twin, model, reported, desired, is_retired, successor, has_stored_model=True
+    )
 
 
 def _is_left_out(cell: object) -> bool:

@@ -72,7 +72,7 @@ def _newest(view: View, about: str | None) -> tuple[list[str], bool]:
 def created_models(view: View) -> frozenset[str] | None:
     """Returns the models that rules create, so that open valves cost nothing; None if too many."""
     text = schema.rule_versions.c.text
-    rows = view.rows(select(text).where(text.contains('create "')).limit(_RULES_MAX))
+    rows = view.rows(select(text).where(text.contains("  create ")).limit(_RULES_MAX))
     if len(rows) == _RULES_MAX:
         return None
     return frozenset(model for (each,) in rows for model in _models_in(each))

@@ -46,6 +46,8 @@ from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_sample
 
 _PENDING_ROWS_MAX: Final = 20_000
 _PENDING_BYTES_MAX: Final = 16 << 20
+_PRINTS_RULES_ANEW: Final = 16
+"""The migration to this version replaces the texts of rules, so earlier ones are not compared."""
 _VALUE: Final = slice(4, 8)
 """The columns of the value in a row of `changes`."""
 _REASONS: Final = {
@@ -141,9 +143,16 @@ def _has(connection: Connection, table: Table) -> bool:
 
 def _stored(column: Any, version: int) -> Any:
     """Returns a column, or what all its rows would have in a database that lacks it."""
+    if column is schema.rule_versions.c.text and version < _PRINTS_RULES_ANEW:
+        return literal("").label(column.name)
     if schema.NULL_BEFORE.get(column, 0) <= version:
         return column
     return (null() if column.nullable else literal(0)).label(column.name)
+
+
+def _without_text(row: Values) -> Values:
+    index = schema.rule_versions.c.keys().index("text")
+    return (*row[:index], "", *row[index + 1 :])
 
 
 def _note_stored(
@@ -159,7 +168,7 @@ def _note_stored(
 def _check_state(
     connection: Connection, header: BlockHeader, roots: Roots, findings: Findings
 ) -> int:
-    count = 0
+    count, version = 0, _version(connection)
     tables = [table for table in schema.STATE_TABLES if _has(connection, table)]
     for records in streamed(connection, select(schema.records)):
         count += len(records)
@@ -169,6 +178,8 @@ def _check_state(
                 roots.add([(key, raw)])
                 for table, row in rows_of(key, raw):
                     expected[table].append(row)
+        if version < _PRINTS_RULES_ANEW:
+            expected[schema.rule_versions] = [*map(_without_text, expected[schema.rule_versions])]
         for table in tables:
             findings.note_rows(table, expected[table], stored=False)
     for twin_id in roots.mismatches(header.state_root):

@@ -11,7 +11,6 @@ from typing import Final
 
 from sqlalchemy import literal, select, true
 
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, first_few, printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
@@ -34,7 +33,6 @@ from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.private import gaps, latest
 from twinledger.mirror.reading.sql.selecting import Selection, resolved
 from twinledger.mirror.reading.view import View
-from twinledger.twins.models.family import abbreviated_by
 
 _NAMED_MAX: Final = 10
 _LENGTH_MAX: Final = 2_000
@@ -165,25 +163,17 @@ def _of_enum_names(scope: Selection) -> Iterator[str]:
 
 
 def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Iterator[str]:
-    others = model_scope.family_of(view, name) - {name}
+    listed = model_scope.named(view, name, subtypes=False)
+    others = model_scope.named(view, name, subtypes=True) - listed
     if not is_empty and (subtypes or not others):
         return
     used, registered = dict(twins_by_model(view)), model_scope.parents(view)
     left_out = others if view.is_past else others & used.keys()
-    if not (others or name in used or name in registered):
+    if not others and listed.isdisjoint([*used, *registered]):
         yield f"There is no model {excerpt(name)}, and no twin that you may see has that label."
-    if subtypes or not left_out:
-        return
-    advice = "add subtypes=true to include them"
-    if not (meant := abbreviated_by(name, registered)):
+    if left_out and not subtypes:
+        advice = "add subtypes=true to include them"
         yield f"Twins of subtypes and later versions are left out: {some_of(left_out)}; {advice}."
-    elif is_empty and name not in used and used.keys() & meant:
-        detail = (
-            f"no twin has the model {excerpt(name)}, but some have {some_of(left_out)}; {advice}"
-        )
-        raise LedgerError(Code.BAD_FILTER, printable(detail, _LENGTH_MAX))
-    else:
-        yield f"{name} is a free label here. Twins of {some_of(left_out)} are left out; {advice}."
 
 
 def _of_unknown(scope: Selection, path: str) -> Iterator[str]:

@@ -21,13 +21,15 @@ from twinledger.rule_text import (
     Problem,
     check_rule,
     further_models,
+    heading,
     models_named,
     outline,
+    require_protocol,
 )
 from twinledger.twins.models import read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.records import version_name
-from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -58,14 +60,14 @@ def check(view: View, text: str) -> RuleCheck:
 def checked(view: View, text: str) -> Checked:
     """Parses a rule and resolves its names, as the SDK does before it adds one.
 
-    Under protocol 2 a text that names no edition is of the second. For a stored version, pass
-    ``print_rule(definition, with_edition=True)``.
+    Under protocol 2 a text that names no edition is of the second.
 
     Raises:
         LedgerError: INVALID_RULE if it cannot be parsed; TWIN_NOT_FOUND, MODEL_NOT_FOUND or
             PROTOCOL_TOO_OLD.
     """
-    definition = outline(text)
+    model_names = model_scope.names_for(view, heading(text).models, view.reader.member)
+    definition = outline(text, model_names)
     twin_model = view.twin(definition.twin_id).model if definition.twin_id else ""
     models = _with_needed(view, [*models_named(definition), twin_model])
     series, parents = _series(view, definition), model_scope.parents(view)
@@ -80,9 +82,9 @@ def checked(view: View, text: str) -> Checked:
         properties=_properties(view, definition),
         members=[each.name for each in consortium.current(view).members],
         default_edition=min(consortium.protocol_in_force(view), 2),
+        model_names=model_names,
     )
-    if (needed := protocol_of_definition(result.definition)) > 1:
-        consortium.protocol(view).require(needed, view.newest_height + 1)
+    require_protocol(result.definition, consortium.protocol(view), view.newest_height + 1)
     return result
 
 

@@ -22,11 +22,13 @@ from twinledger.mirror.proofs import proving
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.consortium import Fleet, ProposalDetail
+from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.view import View
 from twinledger.portal.api.dependencies import After, Asker, Limit, escaping
 from twinledger.portal.api.responses import ProofOptions, describe, json_answer, page_answer
 from twinledger.portal.signing.conditions import Inspection, inspect
 from twinledger.twins.models import ModelRecord, model_key
+from twinledger.twins.models.naming import may_be_short_name
 
 router: Final = APIRouter(tags=["Consortium"])
 
@@ -145,8 +147,12 @@ async def list_models(asker: Asker, limit: Limit = 100, after: After = None) -> 
 async def get_model(
     asker: Asker,
     options: ProofOptions,
-    model: Annotated[str, Path(description="Its id.", examples=["dtmi:maker:Pump;1"])],
+    model: Annotated[
+        str, Path(description="Its id or short name.", examples=["dtmi:maker:Pump;1"])
+    ],
 ) -> Response:
     """Returns a registered model."""
-    key = model_key(names.model(model))
+    if may_be_short_name(names.model(model)):
+        model = await asker.ask(lambda view: model_scope.names(view).resolve(model))
+    key = model_key(model)
     return await _record(asker, options, key, lambda view: consortium.model(view, model))

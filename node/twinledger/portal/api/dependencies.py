@@ -179,10 +179,14 @@ def _filter(name: str, description: str, schema: dict[str, Any]) -> dict[str, An
 
 FILTERS: Final = {
     "parameters": [
-        _filter("model", "Only twins of exactly this model.", {"type": "string"}),
+        _filter(
+            "model",
+            "Only twins of this model or label.",
+            {"type": "string"},
+        ),
         _filter(
             "subtypes",
-            "With `model`: also its subtypes and later versions. It may be a short name then.",
+            "With `model`: also its subtypes and later versions.",
             {"type": "boolean"},
         ),
         _filter(

@@ -41,7 +41,7 @@ router: Final = APIRouter(tags=["Rules"])
 
 TEXT_BYTES_MAX: Final = 16 << 10
 _MEDIA_TYPE: Final = "text/plain"
-_EXAMPLE: Final = 'rule low-flow for twin "pump-7" when flow < 2 then raise low(flow)'
+_EXAMPLE: Final = 'rule low-flow for twin "pump-7" when telemetry.flow < 2 then raise low'
 _BODY: Final = {
     "requestBody": {
         "description": f"The rule's text in UTF-8, at most {TEXT_BYTES_MAX:,} bytes.",

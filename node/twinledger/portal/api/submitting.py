@@ -23,10 +23,12 @@ from twinledger.client import (
 from twinledger.client.internal.connection import TRANSACTION_BYTES_MAX, KeptOut, rejected
 from twinledger.client.internal.writing import (
     Deliveries,
+    Seen,
     check_operations,
     check_size,
     check_stated_times,
     doubts,
+    labels_of,
     writer_of,
 )
 from twinledger.consortium.identities import IdentityRecord
@@ -36,7 +38,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.transaction import assemble, transaction_id
 from twinledger.ledger.wire import read_message
+from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.mirror import node_calls_per_second
+from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log
 from twinledger.portal.api import write_warnings
 from twinledger.portal.api.dependencies import Asker, read_body
@@ -135,9 +139,7 @@ async def post_transaction(
         subjects = await asyncio.to_thread(access_log.subjects_of, operations)
         access_log.note(asker.request.scope, transaction=transaction.id.hex(), **subjects)
         ledger = await mirror.follower.ledger()
-        checking = partial(
-            check_posted, mirror, asker.identity, authors, operations, read_seen(seen)
-        )
+        checking = partial(_check_with_mirror, asker, authors, operations, read_seen(seen))
         alarms = await _guard(ledger, transaction, operations, checking)
         warnings, height = await _warnings(asker, operations)
         warnings += tuple(alarms)
@@ -173,11 +175,26 @@ async def post_transaction(
     )
 
 
+async def _check_with_mirror(
+    asker: Asker, authors: Sequence[str], operations: Sequence[Operation], seen: Seen | None
+) -> list[Finding]:
+    """Refuses a model's short name as a label, and unseen alarms. Returns warnings of alarms."""
+
+    def check_labels(view: View, labels: list[str]) -> None:
+        model_names = model_scope.names_for(view, labels, authors[0].partition("/")[0])
+        for label in labels:
+            model_names.check_stored(label)
+
+    if labels := await asyncio.to_thread(labels_of, operations):
+        await asker.ask(check_labels, labels)
+    return await check_posted(asker.mirror, asker.identity, authors, operations, seen)
+
+
 async def _guard(
     ledger: Ledger,
     transaction: SignedTransaction,
     operations: Sequence[Operation],
-    check_alarms: Callable[[], Awaitable[list[Finding]]],
+    check_with_mirror: Callable[[], Awaitable[list[Finding]]],
 ) -> list[Finding]:
     """Refuses what the SDK would not sign, unless a node has it: that must get its receipt.
 
@@ -191,7 +208,7 @@ async def _guard(
 
     try:
         await asyncio.to_thread(check)
-        return await check_alarms()
+        return await check_with_mirror()
     except LedgerError as error:
         status = await ledger.transaction(transaction.id, timeout_seconds=WAITING_S)
         if status.stage is Stage.UNKNOWN:

@@ -14,8 +14,6 @@ from twinledger.client import Operation
 from twinledger.client.internal.governing import Standing, ended_and_started
 from twinledger.client.internal.writing import (
     SERIES,
-    label_warning,
-    labels_of,
     replaced_times,
     stated_times,
     time_warning,
@@ -24,7 +22,6 @@ from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.reading import details, rules
 from twinledger.mirror.reading.answers import TwinDetail
-from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.old_samples import (
     STORED,
@@ -32,25 +29,20 @@ from twinledger.mirror.reading.sql.old_samples import (
 )
 from twinledger.mirror.reading.view import View
 from twinledger.queries.twin_rules import bindings, moves_of
-from twinledger.rule_text.coverage import mistaken_for
 
 _PARTS_MAX: Final = 32
-"""How many properties and series of a transaction are compared, and how many labels and twins."""
+"""How many properties and series of a transaction are compared, and how many twins."""
 _TIMES_MAX: Final = 500
 
 
 def may_have_any(operations: Sequence[Operation]) -> bool:
     """Returns whether `of_operations` has anything to compare."""
-    return bool(labels_of(operations) or stated_times(operations) or _moved_twins(operations))
+    return bool(stated_times(operations) or _moved_twins(operations))
 
 
 def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[Finding, ...], int]:
-    """Returns the warnings about labels, times and binding rules, and the height that was read."""
-    labels = labels_of(operations)[:_PARTS_MAX]
-    model_ids = model_scope.parents(view) if labels else {}
-    findings: list[Finding | None] = [
-        label_warning(each, meant) for each in labels if (meant := mistaken_for(each, model_ids))
-    ]
+    """Returns the warnings about times and binding rules, and the height that was read."""
+    findings: list[Finding | None] = []
     twin_of = cache(partial(details.get, view.briefly().in_public()))
     for part, times_us in islice(stated_times(operations).items(), _PARTS_MAX):
         earlier_us = []

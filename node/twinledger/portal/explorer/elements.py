@@ -19,6 +19,7 @@ from twinledger.ledger.untrusted import printable
 from twinledger.portal.explorer.words import authors as authors_in_words
 from twinledger.portal.web.public_url import prefixed
 from twinledger.proofs.wording.phrases import without_escapes
+from twinledger.twins.models.naming import explicit_name
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _UNBROKEN: Final = "\N{NO-BREAK SPACE}"
@@ -126,7 +127,7 @@ def model_link(words: str, model_id: str, classes: str = "") -> Tag:
     """Adds a link to a model's page; for a free label, to the twins that have it."""
     if model_id.startswith(CHECKED_PREFIX):
         return link(words, address(f"/models/{model_id}"), classes, title=model_id)
-    return link(words, address("/twins", {"model": model_id}), classes)
+    return link(words, address("/twins", {"model": explicit_name(model_id)}), classes)
 
 
 def rule_address(version_id: str, **parameters: str) -> str:

@@ -7,8 +7,8 @@ model (`model_of`) and searches it in place, so there is no cache to miss (docs/
 Read in this order: ``table`` (the compiled form), ``definition`` (a model by itself), ``compiling``
 (with its parents and components), ``checking`` (names and values), ``standard`` (the schemas that
 DTDL defines), ``records`` (models in the state) and ``relationships`` (the types of their
-properties). ``describing`` is for people only, and ``family`` finds a model's subtypes and later
-versions for questions.
+properties). ``describing`` is for people only, ``naming`` finds the model of a short name, and
+``family`` finds a model's subtypes and later versions for questions.
 """
 
 from twinledger.twins.models.checking import (

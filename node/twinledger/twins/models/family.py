@@ -67,6 +67,13 @@ class Families:
             unvisited += new
         return frozenset(members)
 
+    def of_all(self, models: Iterable[str]) -> frozenset[str]:
+        """Returns the families of some ids, together with the free labels among them."""
+        members = set[str]()
+        for each in models:
+            members |= self.of(each) if each.startswith(CHECKED_PREFIX) else {each}
+        return frozenset(members)
+
 
 def _split(model_id: str) -> tuple[str, tuple[int, ...]]:
     """Returns an id without its version, and the version's numbers; none if it has no version."""

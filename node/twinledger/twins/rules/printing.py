@@ -15,6 +15,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import UNITS_US
 from twinledger.ledger.names import RULE_NAME, SEGMENT, is_name
 from twinledger.ledger.untrusted import legible_quote
+from twinledger.twins.models.naming import is_free_label
 from twinledger.twins.rules.definitions import PROTECTABLE
 from twinledger.twins.rules.expressions import BEFORE, RELATED, related_path
 from twinledger.twins.rules.functions import FUNCTIONS, Style
@@ -32,6 +33,8 @@ from twinledger.v1.value_pb2 import Value
 SECTIONS: Final = ("reported", "desired", "telemetry")
 RESERVED: Final = frozenset({*SECTIONS, "true", "false", "null", "now"})
 """Words that never name a variable or a property, unless they stand between backticks."""
+NOTHING: Final = "nothing"
+"""The word after `protects` for a rule whose parties protect nothing."""
 
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _PLAIN_BYTES: Final = frozenset(range(0x21, 0x7F)) - frozenset(b"\"'\\`")
@@ -52,16 +55,18 @@ _INFIX: Final = {
 _PAIR: Final = 2
 
 
-def print_rule(definition: RuleDefinition, *, with_edition: bool = False) -> str:
+def print_rule(definition: RuleDefinition, *, with_edition: bool = True) -> str:
     """Returns the lines of a rule's file, without a newline after the last.
 
-    With `with_edition` it names also the first edition. A text that names none is read as the
-    newest that the ledger has, so a stored version needs that to be checked or tried again.
+    The text leaves nothing to a default, so adding it gives the same rule on any ledger. Only
+    without `with_edition` does it not name the first edition.
     """
     name = definition.name
     lines = [f"rule {name if RULE_NAME.fullmatch(name) else legible_quote(name)}"]
     if definition.HasField("twin_id"):
         lines.append(f"for twin {legible_quote(definition.twin_id)}")
+    elif is_free_label(definition.model):
+        lines.append(f"for label {legible_quote(definition.model)}")
     else:
         lines.append(f"for model {legible_quote(definition.model)}")
     if definition.HasField("second"):
@@ -72,7 +77,7 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = False) -> str
         if second.parties:
             parties = [it if is_name(it) else legible_quote(it) for it in second.parties]
             lines.append(f"ends only with {', '.join(parties)}")
-        if second.protects:
+        if second.protects or second.parties:
             lines.append(f"protects {print_protected(second.protects)}")
         lines += ["writes without a grant"] * second.writes_without_grant
     elif with_edition:
@@ -93,7 +98,7 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = False) -> str
 def print_protected(words: Sequence[str]) -> str:
     """Returns the words after `protects`."""
     unknown = [legible_quote(each) for each in words if each not in PROTECTABLE]
-    return ", ".join([*[each for each in PROTECTABLE if each in words], *unknown])
+    return ", ".join([*[each for each in PROTECTABLE if each in words], *unknown]) or NOTHING
 
 
 def print_condition(when: When) -> str:
@@ -120,7 +125,8 @@ def print_action(action: RuleAction) -> str:
         create = action.create
         first = f" with {_assignments(create.assignments)}" if create.assignments else ""
         related = print_relationship(create.relationship)
-        return f"create {legible_quote(create.model)} related by {related}{first}"
+        keyword = "create label" if is_free_label(create.model) else "create"
+        return f"{keyword} {legible_quote(create.model)} related by {related}{first}"
     if action.HasField("raise_event"):
         event = action.raise_event
         value = f"({print_expression(event.value)})" if event.HasField("value") else ""

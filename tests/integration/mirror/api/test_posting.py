@@ -36,6 +36,24 @@ def test_late_and_repeated_values_warn_only_those_who_may_read_the_earlier_ones(
         assert len(post(rig, rig.ledger.sign(late, sample).raw, name).json()["warnings"]) == count
 
 
+def test_a_signed_twin_with_the_short_name_of_a_model_is_refused(rig: Rig):
+    urn = model("dtmi:utility:SUrn;1")
+    rig.write(op.register_model(urn))
+    answer = post(rig, rig.ledger.sign(op.create_twin("s-urn", model="SUrn")).raw)
+    assert (answer.status_code, answer.json()["code"]) == (400, "BAD_MODEL")
+    assert urn.id in answer.json()["message"]
+    rig.write(op.create_twin("s-urn", model="label:SUrn"), op.create_twin("s-urn-2", model=urn.id))
+    assert post(
+        rig, rig.ledger.sign(op.create_twin("s-urn-3", model="SUrn")).raw, wait="certified"
+    ).ok
+    for name, ids in (
+        ("SUrn", ["s-urn", "s-urn-2", "s-urn-3"]),
+        ("label:SUrn", ["s-urn", "s-urn-3"]),
+    ):
+        assert [each["id"] for each in rig.get(f"/twins?model={name}")["items"]] == ids
+    assert urn.id in str(rig.get("/models/SUrn"))
+
+
 def test_a_migration_names_the_rule_that_it_ends_only_to_those_who_see_the_twin(rig: Rig):
     blind, rule = rig.admit("s-outsider"), 'rule s-cap for model "SKettle" require true'
     boiler = model("dtmi:utility:SBoiler;1")

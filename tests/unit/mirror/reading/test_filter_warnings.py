@@ -193,7 +193,7 @@ def test_a_clear_question_gets_its_twins_and_no_warning(mirrored, query, ids):
         (f"*.contains=Second&model={BLOWER}", "", 'Filter with status="second life"'),
         ("id=h&columns=site", "h", "field by field"),
         (f"model={FAN}", "abf", f"left out: {BLOWER}, {LATER}"),
-        ("model=Fan", "g", "Fan is a free label here"),
+        ("model=Fan", "abdefg", "Twins of subtypes and later versions are left out"),
         ("model=Valve", "", "There is no model"),
         ("owner=utilty", "", "There is no member"),
     ],

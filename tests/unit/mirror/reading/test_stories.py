@@ -68,13 +68,11 @@ def test_a_migration_changes_a_type_from_its_height_on_and_is_no_new_reading(dat
     assert [each.value for each in volumes] == [9]
 
 
-def test_a_models_name_in_place_of_its_id_is_answered_with_the_id(database: Database):
-    short = parse_search("model=tank subtypes=false")
+def test_a_models_short_name_stands_for_it_in_a_filter(database: Database):
+    short, whole = (parse_search(f"model={it} subtypes=false") for it in ("tank", TANK))
     with viewed(database) as view:
-        with pytest.raises(LedgerError, match=TANK):
-            twins.page(view, short)
-        with pytest.raises(LedgerError, match=TANK):
-            ranking.rank(view, "volume", short)
+        assert twins.page(view, short).items == twins.page(view, whole).items != ()
+        assert ranking.rank(view, "volume", short) == ranking.rank(view, "volume", whole)
         for search in ("model=Valve", f"model={TANK} volume>99"):
             assert not twins.page(view, parse_search(search)).items
 

@@ -93,7 +93,7 @@ def test_a_duration_fires_by_its_episodes_unless_the_ledger_is_asked(world):
     assert fired(as_recorded=True) == [(19, world.height)]
     rare = tried(world, "when heat > 8 for 1m at most once in 15m then raise warm")
     assert (minutes_of(rare), rare.failures, rare.in_dead_time) == ([10, 31, 35], 1, 1)
-    once = "when heat > 8 && !has(seen) for 1m then set seen = true"
+    once = "when heat > 8 && !has(reported.seen) for 1m then set seen = true"
     assert [minute for minute, _ in fired(once)] == [10]
 
 
@@ -118,7 +118,7 @@ def test_a_short_list_has_the_episodes_that_lasted_and_all_count_for_a_total(wor
 
 
 def test_a_rule_that_is_accepted_is_not_hidden_by_its_own_effects(world):
-    body = "when telemetry.heat > 8 && !has(seen) then set seen = true"
+    body = "when telemetry.heat > 8 && !has(reported.seen) then set seen = true"
     world.adopt(body)
     world.send(SPELLS)
     assert minutes_of(tried(world, body, each_sample=True)) == [5]
@@ -164,7 +164,7 @@ def test_a_map_that_the_reader_may_not_read_is_not_taken_for_absent(world):
     world.run(admit, by=[MAKER])
     grant = op.rule(f"identity:{GUEST}", [Permission.READ], path="reported/limits/high")
     world.run(op.update_twin("box", set={"limits": {"high": 77}}), op.put_rule("box", grant))
-    body = "when limits.high > 5 then raise high"
+    body = "when reported.limits.high > 5 then raise high"
     other = tried(world, body, by=GUEST)
     assert (tried(world, body).count, other.count, other.complete) == (1, 0, False)
     assert other.episodes == ()

@@ -26,13 +26,13 @@ PAST_US = 1_385_856_000_000_000
 COLD = 'when telemetry.heat < 40 at most once in 1d then create "Order" related by concerns'
 BODIES = (
     "when telemetry.heat < 4 at most once in 5s then raise cold(telemetry.heat)",
-    "when telemetry.heat / 2 > limits.high || level == 3 then raise high",
-    "when !has(level) at most once in 3s then raise absent",
-    "when level > 4 then set level = 0",
-    "when 6 / level > 2 then raise small(6 / (level - 1))",
-    "derive sum = level + telemetry.heat",
-    "derive share = 6 / level",
-    "require level < 7 && telemetry.heat != 2",
+    "when telemetry.heat / 2 > reported.limits.high || reported.level == 3 then raise high",
+    "when !has(reported.level) at most once in 3s then raise absent",
+    "when reported.level > 4 then set level = 0",
+    "when 6 / reported.level > 2 then raise small(6 / (reported.level - 1))",
+    "derive sum = reported.level + telemetry.heat",
+    "derive share = 6 / reported.level",
+    "require reported.level < 7 && telemetry.heat != 2",
 )
 GUEST = "maker/guest"
 
@@ -164,7 +164,7 @@ def test_a_trial_of_an_offered_rule_judges_the_rights_of_its_member(mirrored):
 @pytest.mark.parametrize(
     ("condition", "reason"),
     [
-        ("haet < 40 || telemetry.heat < 0", "There was never a value at reported/haet."),
+        ("reported.haet < 40 || telemetry.heat < 0", "There was never a value at reported/haet."),
         ("telemetry.heat > 0", "true already before 2 transactions"),
         ("telemetry.heat > 40 at most once in 1d", "1 firing: 1 December 2013 at 00:00:02 UTC, a."),
     ],
@@ -206,7 +206,7 @@ def test_a_bare_name_means_a_series_of_a_labels_twins_as_it_does_when_the_rule_i
     trial = tried(mirrored, COLD.replace("telemetry.", ""), each_sample=True)
     assert (trial.count, "when telemetry.heat < 40" in trial.text) == (3, True)
     hidden = ask(mirrored, checking.check, 'rule r for twin "b" require heat > 0', by=GUEST)
-    assert "reported.heat" in hidden.text
+    assert "no twin is known to have it" in hidden.problems[0].message
 
 
 def test_a_check_lists_problems_and_a_trial_refuses_them(mirrored):

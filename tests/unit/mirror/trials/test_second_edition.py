@@ -31,26 +31,27 @@ WHENS = {
     "rows": "when telemetry.heat > telemetry.flow + 3 then raise e(telemetry.flow)",
     "rare": "when telemetry.heat < 3 at most once in 1m then raise e(telemetry.heat)",
     "jump": "when telemetry.heat > before.telemetry.heat + 4 then raise e(before.telemetry.heat)",
-    "drop": "when level < before.level then raise e(level)",
+    "drop": "when reported.level < before.reported.level then raise e(reported.level)",
     "long": "when telemetry.heat > 3 for 20s then raise e",
     "slow": "when telemetry.heat > 1 for 15s at most once in 90s then raise e",
-    "high": "when level > 3 for 30s then raise e(level)",
+    "high": "when reported.level > 3 for 30s then raise e(reported.level)",
     "mute": "when silent(telemetry.heat) for 40s then raise e(telemetry.heat)",
-    "idle": "when silent(level) for 50s then raise e",
+    "idle": "when silent(reported.level) for 50s then raise e",
     "first": "edition 1 when telemetry.heat < 4 at most once in 30s then raise e",
-    "both": "when silent(telemetry.flow) && level > 2 for 30s then raise e",
-    "due": "when now >= timestamp(due) then raise e(due)",
-    "over": "when telemetry.heat > related(feeds).limit then raise e(related(feeds).limit)",
-    "fail": "when 6 / level > 2 then raise e(6 / (level - 1))",
-    "self": "when telemetry.heat > 6 && !has(seen) then set seen = true raise e",
-    "echo": "when telemetry.flow > before.telemetry.flow || tick != before.tick"
+    "both": "when silent(telemetry.flow) && reported.level > 2 for 30s then raise e",
+    "due": "when now >= timestamp(reported.due) then raise e(reported.due)",
+    "over": "when telemetry.heat > related(feeds).reported.limit"
+    " then raise e(related(feeds).reported.limit)",
+    "fail": "when 6 / reported.level > 2 then raise e(6 / (reported.level - 1))",
+    "self": "when telemetry.heat > 6 && !has(reported.seen) then set seen = true raise e",
+    "echo": "when telemetry.flow > before.telemetry.flow || reported.tick != before.reported.tick"
     " then set tick = telemetry.flow raise e",
 }
 REQUIRES = (
     "require !has(telemetry.heat) || telemetry.heat != 7",
-    "require level >= before.level - 3",
+    "require reported.level >= before.reported.level - 3",
     "require !has(telemetry.flow) || telemetry.flow < before.telemetry.flow + 6",
-    "require !has(related(feeds).limit) || level <= related(feeds).limit + 3",
+    "require !has(related(feeds).reported.limit) || level <= related(feeds).reported.limit + 3",
 )
 
 
@@ -224,7 +225,7 @@ def test_a_deadline_between_two_readings_is_found_to_the_microsecond(imported):
 
 
 def test_a_related_value_is_that_of_its_time_and_needs_the_readers_right(imported):
-    body = "when heat > related(feeds).limit then raise over"
+    body = "when heat > related(feeds).reported.limit then raise over"
     (outcome,) = tried(imported, body).outcomes
     assert outcome.time_us == FIRST_US + 30 * MINUTE_US + 1
     assert [(each.before, each.after) for each in outcome.inputs] == [(20, 20), (30.0, 30.0)]

@@ -105,7 +105,9 @@ class Revisions:
             for group_id, (_, target) in each.links.groups.items():
                 name = f"some of {name_of(comparison, target) or twin_name(target)}"
                 values = {} if group_id in self._existing else {"name": name}
-                entries[group_id] = [TwinEntry(each.position, group_id, GROUP_LABEL, values)]
+                entries[group_id] = [
+                    TwinEntry(each.position, group_id, GROUP_LABEL, values, has_stored_model=True)
+                ]
             if count := len(each.links.groups):
                 comparison.notes.append(
                     f"a twin takes {comparison.limits.max_relationships:,} relationships, so some"

@@ -181,7 +181,9 @@ class Log:
                 return (twin.id, series), []
         twin_id = await _free_id(client, first_id)
         model = _model(agreed, self.member) if has_model else None
-        entry = TwinEntry(new[0].position, twin_id, model.name if model else LOG_LABEL)
+        entry = TwinEntry(
+            new[0].position, twin_id, model.name if model else LOG_LABEL, has_stored_model=True
+        )
         return (twin_id, series), [model, entry] if model else [entry]
 
 

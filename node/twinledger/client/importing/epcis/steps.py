@@ -275,7 +275,7 @@ class _Events:
             if twin_id in positions and not thing.obstacle:
                 label = "" if thing.twin else things.label(twin_id)
                 entry = TwinEntry(positions[twin_id], twin_id, label, values)
-                entry.is_from_table = bool(self._files.model)  # it may be a model's short name
+                entry.is_from_table = bool(self._files.model)
                 self._staging.add(entry)
 
     async def _stage_samples(self) -> None:

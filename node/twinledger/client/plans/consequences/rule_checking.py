@@ -14,6 +14,7 @@ from twinledger.inputs.findings import Finding
 from twinledger.rule_text import Checked
 from twinledger.rule_text.parser import SECOND
 from twinledger.rule_text.problems import Problem
+from twinledger.twins.models.naming import ModelNames
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
@@ -26,6 +27,7 @@ async def check(
     others: Iterable[RuleRecord] | None = None,
     members: Collection[str] | None = None,
     default_edition: int | None = None,
+    model_names: ModelNames | None = None,
 ) -> Checked:
     """Returns the result of a rule's check, which may have problems.
 
@@ -36,12 +38,14 @@ async def check(
         others: The rules that count as its copies for other models; by default all that are added.
         members: The consortium's members, if the rule's parties are to be checked.
         default_edition: As in `check_rule`. None is right for the text of a stored version.
+        model_names: What its short names stand for. The text of a stored version has none.
 
     Raises:
         InvalidRule: for an error of syntax or form.
         LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
     """
-    parsed = await asyncio.to_thread(rule_text.outline, text)
+    model_names = model_names or ModelNames(())
+    parsed = await asyncio.to_thread(rule_text.outline, text, model_names)
     is_second = parsed.HasField("second") or default_edition == SECOND
     names_models = parsed.model or any(each.create.model for each in parsed.when.actions)
     twins, parents = [], await model_parents(reads) if names_models or is_second else {}
@@ -62,18 +66,21 @@ async def check(
 
     await read_models(sorted({twin_model, *rule_text.models_named(parsed)}))
     await read_models(rule_text.further_models(parsed, needed, twin_model, parents))
+    series = {each.name for twin in twins for each in twin.series}
+    series |= {each.name for twin in twins for each in twin.private_series}
     return await asyncio.to_thread(
         rule_text.check_rule,
         text,
         models=needed,
         twin_model=twin_model,
-        series={each.name for twin in twins for each in twin.series},
+        series=series,
         parents=parents,
         others=[each.definition for each in others or () if not each.disabled],
         properties={name for twin in twins for name in twin.reported},
         members=members,
         default_edition=default_edition,
         is_stored=default_edition is None,
+        model_names=model_names,
     )
 
 

@@ -15,11 +15,9 @@ from twinledger.client.plans.consequences.rule_rights import sampled_ids
 from twinledger.client.plans.order import changed_twin
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import some
-from twinledger.client.reading.twin_lists import model_parents
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.queries.trace import Direction
-from twinledger.rule_text.coverage import mistaken_for
 from twinledger.twins.fleets import fleet_name
 from twinledger.twins.models import read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -77,7 +75,7 @@ class Survey:
             if rule.id in (each.id for each in before.book.accepted_by(member)):
                 before.book.apply(Operation(disable_rule=DisableRule(rule=rule.name)), member)
         findings += await asyncio.to_thread(compare, before, after, member)
-        return findings + await self._of_labels(operations, after) + self._findings
+        return findings + self._of_labels(operations, after) + self._findings
 
     async def _read_for(self, kind: str, body: Any, twin_id: str) -> None:
         match kind:
@@ -100,7 +98,7 @@ class Survey:
         self._governed.add(twin_id)
         await self._read_twins([twin_id, *await self._sources(twin_id)])
 
-    async def _of_labels(self, operations: Sequence[Operation], after: Excerpt) -> list[Finding]:
+    def _of_labels(self, operations: Sequence[Operation], after: Excerpt) -> list[Finding]:
         """Returns a warning for each fleet rule with a free label that no twin has."""
         member, findings = self._member, []
         used = {it.standing.model for it in after.twins.values() if it.standing.owner == member}
@@ -108,8 +106,6 @@ class Survey:
             if after.fleets and not model.startswith(CHECKED_PREFIX):
                 text = f"No twin of {member} has the free label {some([model])}, so this applies"
                 text += " to none now."
-                if meant := mistaken_for(model, await model_parents(self._cache.reads)):
-                    text += f" For the twins of a registered model, name its id: {some(meant)}"
                 findings.append(Finding("FLEET_IS_EMPTY", text, model=model))
         return findings
 

@@ -1,7 +1,7 @@
 """Fills a new table, whose columns may no longer be those that `schema` has."""
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from sqlalchemy import Connection, text
@@ -33,11 +33,18 @@ def from_records(
     """Adds the rows that the records with these prefixes give. `progress` counts records."""
     done = 0
     for prefix in prefixes:
-        bounds = {"after": prefix, "end": prefix + b"\xff"}
-        while records := connection.execute(text(_RECORDS), bounds).all():
-            insert(connection, table, [row for each in records for row in _rows(table, *each)])
-            bounds["after"], done = records[-1].key, done + len(records)
+        for record_count, rows in pages(connection, table, prefix):
+            insert(connection, table, rows)
+            done += record_count
             progress(done)
+
+
+def pages(connection: Connection, table: str, prefix: bytes) -> Iterator[tuple[int, list[Values]]]:
+    """Yields the number of records in each page of those with a prefix, and their rows."""
+    bounds = {"after": prefix, "end": prefix + b"\xff"}
+    while records := connection.execute(text(_RECORDS), bounds).all():
+        yield len(records), [row for each in records for row in _rows(table, *each)]
+        bounds["after"] = records[-1].key
 
 
 def _rows(table: str, key: bytes, raw: bytes) -> list[Values]:

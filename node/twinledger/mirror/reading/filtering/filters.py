@@ -104,7 +104,7 @@ class Filter:
 
     Attributes:
         id_parts: Texts that the id or the own name contains, in any case.
-        subtypes: Whether `model` includes its subtypes and later versions, and may be a short name.
+        subtypes: Whether `model`, which may be a short name, includes subtypes and later versions.
         words: Texts that the own name or a property contains, in any case.
         name_parts: Texts that the own name contains, in any case.
         custodian: The member that has the twin's thing.

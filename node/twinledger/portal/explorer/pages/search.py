@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.mirror.reading import consortium, facets, rules, twins
-from twinledger.mirror.reading.filtering import filters
+from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import conditions, elements, frame, words
 from twinledger.portal.explorer.conditions import Described
@@ -45,7 +45,7 @@ def _search(view: View, text: str) -> tuple[list[_Hit], tuple[str, ...]]:
         _Hit(
             f"Compare all of the kind {each.label or words.model(each.model)}",
             "which had the most?",
-            elements.address("/compare", {"model": each.model}),
+            elements.address("/compare", {"model": model_scope.name_of(view, each.model)}),
         )
         for each in facets.models_in_use(view)
         if each.model

@@ -1,7 +1,7 @@
 """The list of twins: the choices of kind, filter, order and columns. `twin_table` shows it."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from itertools import islice
@@ -63,11 +63,15 @@ def load_facets(view: View, model: str) -> Facets:
     counts, listed = {each.model: each.twins for each in used}, used[:_OPTIONS_MAX]
     if model in model_scope.parents(view) and model not in counts:  # only its subtypes have twins
         listed += (ModelInUse(model, vocabulary.of_model(view, model).label, 0),)
-    with_subtypes = tuple(
-        replace(each, twins=sum(counts.get(m, 0) for m in model_scope.family_of(view, each.model)))
-        for each in listed
-    )
+    with_subtypes = tuple(_as_choice(view, each, counts) for each in listed)
     return Facets(with_subtypes, owners, ordered, holding_field.has_custody(view))
+
+
+def _as_choice(view: View, used: ModelInUse, counts: Mapping[str, int]) -> ModelInUse:
+    """Returns a model or label by the name that finds it, with the twins of its subtypes."""
+    name = model_scope.name_of(view, used.model)
+    family = model_scope.named(view, name, subtypes=True)
+    return replace(used, model=name, twins=sum(counts.get(each, 0) for each in family))
 
 
 def chosen_terms(visit: Visit) -> list[tuple[str, str]]:

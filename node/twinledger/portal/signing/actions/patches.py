@@ -219,10 +219,12 @@ def _me(ledger: Ledger) -> str:
     return sender_of(ledger).signer().identity
 
 
-async def _empty_merge(ledger: Ledger, model_id: str, patch: Patch) -> Merge:
+async def _empty_merge(ledger: Ledger, model_name: str, patch: Patch) -> Merge:
     """Returns a merge that knows in which forms a twin of a model can store the patch's objects."""
     has_objects = any(isinstance(value, dict) for value in patch.values())
-    model = await planner_of(ledger).models.get(model_id) if has_objects else None
+    planner, model = planner_of(ledger), None
+    if has_objects:
+        model = await planner.models.get(await planner.resolver.of_new_twin(model_name))
     tops = {path.partition("/")[0] for path in model.parts if "/" in path} if model else set()
     depth_max = session_of(ledger).limits.max_path_depth
 
