@@ -11,6 +11,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.sending.consent import consenting
 from twinledger.client.samples import Pairs, samples_by_series
 from twinledger.client.series_reads import SeriesReader
 from twinledger.client.wire import Value
@@ -170,7 +171,8 @@ class Predictions:
             links, changes = (), [operations.create_twin(predictor, set=values)]
         if link not in [(each.name, each.target_id) for each in links]:
             changes.append(operations.relate(predictor, *link))
-        return await self._writer.commit_all(changes, timeout_seconds)
+        with consenting(public):
+            return await self._writer.commit_all(changes, timeout_seconds)
 
     async def _require_public(self, prediction: Prediction, seconds: float | None) -> None:
         used = {(each.twin_id, each.series) for each in prediction.inputs}

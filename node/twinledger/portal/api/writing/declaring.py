@@ -66,8 +66,8 @@ _OPTIONS: Final[dict[str, tuple[Schema, str]]] = {
     "public": (
         {"type": "boolean", "default": False},
         (
-            "Record it for every member and for ever, though it has the name of a private property,"
-            " or begins a series on a twin that has private ones."
+            "Show it to every member for ever, though it is new on a twin that has private data, or"
+            " is a sample with the name of a private property."
         ),
     ),
     "allow_commands": (

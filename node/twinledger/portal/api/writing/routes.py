@@ -56,12 +56,13 @@ async def create_twin(write: Write, body: bodies.NewTwin) -> Response:
     "PATCH /twins/{twin}",
     bodies.TwinPatch,
     {"reported": {"flow": 13.0, "site": {"town": "Aalen"}}},
-    options=[*_OF_A_CHANGE, "readers"],
+    options=[*_OF_A_CHANGE, "readers", "public"],
 )
 async def patch_twin(write: Write, body: bodies.TwinPatch) -> Response:
     """Changes a twin's `reported` and `desired` by a JSON Merge Patch (RFC 7396), all or nothing.
 
-    A private property stays private, also after it was erased, and a patch cannot remove it.
+    A private property stays private, also after it was erased, and a patch cannot remove it. On a
+    twin that has private data, a new property needs `readers` or `public`.
     """
     patch = patches.MergePatch(
         write.signer.lookups,

@@ -110,7 +110,8 @@ def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
     """Returns the choices of who gets a new reading, by their words. The first is the default."""
     if consortium.protocol_in_force(view) < 3:  # noqa: PLR2004
         return {}
-    usual = "As already set" if twin.private_series else "Every member, unless its model is private"
+    has_private = twin.contents or twin.private_series
+    usual = "As already set" if has_private else "Every member, unless its model is private"
     current = ((it.key, it.bindings[-1]) for it in bindings.of_twin(view, twin.id))
     known = {
         Privacy(it.standing_readers, it.keep_days): words.key(key)
@@ -157,6 +158,7 @@ class _ValueForm:
         self._visit, self._id, self._model = visit, twin.id, model
         self._key, self._drawn, self._seen = key, stored, {key: stored}
         self._audiences = audiences
+        self._has_private = bool(twin.contents or twin.private_series)
         shapes, label = Shapes(model), "Its value" if key in _SECTIONS else model.name(key)
         shape = shapes.of_key(key)
         if shape is None and is_series(key) and key in twin.values:
@@ -173,12 +175,9 @@ class _ValueForm:
                 self._add_audience(twin)
             elif not stored.mark:
                 own = visit.identity.partition("/")[0]
-                options = {"": "Everybody who may read the twin", "own": f"Private: only {own}"}
-                # A desired price says as much as the private, reported one.
-                paths = [it.path.partition("/")[2] for it in twin.contents]
-                has_private = any(overlap(it, key.partition("/")[2]) for it in paths)
-                has_private |= key in _SECTIONS and bool(twin.private_series)
-                forms.select("Who can read it", "readers", options, "own" if has_private else "")
+                options = {"": _PUBLIC, "own": f"Private: only {own}"}
+                first = "own" if self._has_private else ""
+                forms.select("Who can read it", "readers", options, first)
         if stored.value is not ABSENT and not stored.private:
             with elements.line(classes="beside"):
                 elements.button("Remove this value…", self._remove)
@@ -220,6 +219,7 @@ class _ValueForm:
         changes = [operations.set_property(path, value, Section(section))]
         # Without named readers it keeps those that it has, and a new one is for the own member.
         update = actions.update(self._id, changes, readers=() if is_private else None)
+        update = replace(update, consent=Consent(public=self._is_declared(fields)))
         action = actions.if_unchanged(update, self._id, key, stored.mark)
         action = actions.if_model(action, self._id, self._model.model)
         row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
@@ -230,6 +230,10 @@ class _ValueForm:
         details = partial(wording.add_rows, rows)
         title = f"Change {self._id}?"
         await confirm(self._visit, title, action, verb="Save", details=details)
+
+    def _is_declared(self, fields: forms.Fields) -> bool:
+        """Returns whether the user has chosen "public" although the form began with "private"."""
+        return self._has_private and fields.get("readers") == ""
 
     async def _record(self, key: str, value: Any, audience: str | None) -> None:
         privacy = AS_BOUND if audience is None else self._audiences.get(audience)
