@@ -1,4 +1,4 @@
-"""An erased path, and a series with a private name, are published only if the writer says so."""
+"""New names and erased paths beside private data are published only if the writer says so."""
 
 import asyncio
 import json
@@ -105,6 +105,8 @@ def test_a_correction_or_an_approval_publishes_no_such_sample_either(ledger, twi
 
 
 def test_a_batcher_hands_back_that_series_and_records_the_others(ledger, twin):
+    ledger.twins.record(twin, {"steps": [(now(1), 0)]}, public=True)
+
     def record(value, **options):
         with ledger.twins.batcher(**options) as batcher:
             batcher.record(twin, {"steps": [(now(), 1)], "tenant": [(now(), value)]})
@@ -113,10 +115,12 @@ def test_a_batcher_hands_back_that_series_and_records_the_others(ledger, twin):
         record(SECRET)
     assert [(it.series, it.error.code) for it in caught.value.unrecorded] == [("tenant", PRIVATE)]
     record("for all", public=True)
-    assert [len(ledger.twins.samples(twin, each)) for each in ("steps", "tenant")] == [2, 1]
+    assert [len(ledger.twins.samples(twin, each)) for each in ("steps", "tenant")] == [3, 1]
 
 
 def test_an_outbox_sets_that_series_aside_and_records_the_others(site, ledger, twin, tmp_path):
+    ledger.twins.record(twin, {"steps": [(now(1), 0)]}, public=True)
+
     async def send(value, **options):
         problems, keys = [], {"profile": site.profile_file("clinic"), "identity": ledger.identity}
         file = tmp_path / f"{len(options)}.sqlite"
@@ -129,7 +133,7 @@ def test_an_outbox_sets_that_series_aside_and_records_the_others(site, ledger, t
 
     assert asyncio.run(send(SECRET)) == [PRIVATE]
     assert asyncio.run(send("for all", public=True)) == []
-    assert [len(ledger.twins.samples(twin, each)) for each in ("steps", "tenant")] == [2, 1]
+    assert [len(ledger.twins.samples(twin, each)) for each in ("steps", "tenant")] == [3, 1]
 
 
 def test_each_command_refuses_it_and_takes_public(site, ledger, twin, tmp_path):
@@ -172,3 +176,45 @@ def test_a_long_write_that_ends_with_a_private_name_sends_nothing(site, ledger, 
     assert all(each in done.stderr for each in (PRIVATE, "--public", "Nothing was sent"))
     ledger.linearize()
     assert not ledger.twins.get(twin).series
+
+
+def test_a_mistyped_name_is_refused_on_every_way_in_until_it_is_declared(
+    site, ledger, twin, tmp_path
+):
+    access, samples = ("--profile", site.profile_file("clinic")), {"puls": [(now(), SECRET)]}
+
+    def batch():
+        with ledger.twins.batcher() as batcher:
+            batcher.record(twin, samples)
+
+    for write in (
+        lambda: ledger.twins.update(twin, set={"vitals/puls": SECRET}),
+        lambda: ledger.simulate(op.update_twin(twin, set={"vitals/puls": SECRET})),
+        lambda: ledger.twins.record(twin, samples),
+        batch,
+    ):
+        with pytest.raises(LedgerError) as caught:
+            write()
+        assert (caught.value.code, caught.value.fields["case"]) == (PRIVATE, "new_name")
+    lines = [op.create_twin(f"{twin}-b"), op.update_twin(twin, set={"diagnose": SECRET})]
+    (tmp_path / "lines.jsonl").write_text("\n".join(json.dumps(to_json(it)) for it in lines))
+    height = ledger.linearize()
+    for command in (
+        ("twin", "set", twin, f"diagnose={SECRET}"),
+        ("twin", "record", twin, "puls", SECRET),
+        ("tx", "submit", tmp_path / "lines.jsonl"),
+    ):
+        assert refusal(*command, *access) == PRIVATE
+    assert ledger.linearize() == height
+    for options in (["--public"], []):
+        assert run("twin", "set", twin, "room=4", *options, *access).exit_code == 0
+        assert run("twin", "record", twin, "steps", 4, *options, *access).exit_code == 0
+
+
+def test_a_write_with_a_mistyped_id_is_in_no_block(site, ledger, twin):
+    access = "--profile", site.profile_file("clinic")
+    for command in (("set", f"{twin}x", f"tenant={SECRET}"), ("record", f"{twin}x", "p", SECRET)):
+        for options in ([], ["--public"]):
+            assert refusal("twin", *command, *options, *access) == Code.TWIN_NOT_FOUND
+    items = [op.create_twin(f"{twin}-b"), op.update_twin(f"{twin}-b", set={"flow": 1})]
+    assert [each.error for each in ledger.submit_many(items)] == [None, None]

@@ -242,6 +242,10 @@ def test_private_values_are_made_by_readers_and_stay_private(rig, erp, caplog):
     assert rig.get("/twins/with-deal/values/deal")["value"] == {"price": "hush-4", "days": 3}
     removal = {"reported": {"cost": None}}
     assert erp.refusal("PATCH /twins/with-deal", removal) == (409, "PROPERTY_IS_PRIVATE")
+    new = {"reported": {"kost": "hush-5"}}
+    assert erp.refusal("PATCH /twins/with-deal", new) == (409, "PROPERTY_IS_PRIVATE")
+    erp.write("PATCH /twins/with-deal?public=true", {"reported": {"site": "Ulm"}})
+    assert erp.reported("with-deal") == {"flow": 2, "site": "Ulm"}
     assert_private(rig, "with-deal", "hush-", caplog)
 
 
