@@ -58,12 +58,15 @@ def test_a_tunnel_is_kept_while_another_node_is_followed_to_its_new_address(
         assert file.read_text() == text
 
         admin = layout.identity(f"{second.member}/admin")
-        async with connect(profile=layout.profile, identity=admin) as ledger:
+        async with connect(profile=file, identity=admin) as ledger:
+            replace(Profile.load(file), zone="Europe/Berlin").save(file)  # while a client runs
             move = operations.update_node(second.name, client_address=unused_address)
             await ledger.submit(move, certified=True)
+            await ledger.consortium()
         assert await addresses_of_a_client(layout, file) == {tunnel.address, unused_address}
         saved = [node.client_address for node in Profile.load(file).nodes]
         assert saved == [tunnel.address, unused_address]
+        assert Profile.load(file).zone == "Europe/Berlin"
         await tunnel.stop()
 
         moved, _ = await Devnet(layout).look()

@@ -320,7 +320,15 @@ class _Connector:
                 endpoints = [*endpoints, current]
         self._session.nodes.follow(endpoints)
         if self._file is not None:
-            await asyncio.to_thread(updated.save, self._file)
+            await asyncio.to_thread(_save_nodes, updated, self._file)
+
+
+def _save_nodes(profile: Profile, file: Path) -> None:
+    """Saves a profile, with the zone and trust that its user may have edited since it was read."""
+    with suppress_codes(Code.CONFIG_INVALID):  # a file that is gone or broken has none to keep
+        edited = Profile.load(file)
+        profile = replace(profile, zone=edited.zone, trust=edited.trust)
+    profile.save(file)
 
 
 def _nodes_for(profile: Profile, before: TrustState | None, now: TrustState) -> list[TrustedNode]:

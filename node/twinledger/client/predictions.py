@@ -11,8 +11,8 @@ from twinledger.client.connection.session import Session
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.consent import consenting
 from twinledger.client.samples import Pairs, samples_by_series
+from twinledger.client.sending.consent import consenting
 from twinledger.client.series_reads import SeriesReader
 from twinledger.client.wire import Value
 from twinledger.inputs.times import microseconds

@@ -10,18 +10,27 @@ import json
 import tomllib
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from datetime import tzinfo
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from twinledger.arguments.checking import checked_fields, checked_methods
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.nodes import Node
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import replace_file
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import owner_of
 
-_TOP: Final = frozenset({"chain_id", "first_node", "height", "insecure", "key", "nodes", "trust"})
+if TYPE_CHECKING:
+    from twinledger.inputs import zones
+else:
+    zones = deferred("twinledger.inputs.zones")
+
+_TOP: Final = frozenset(
+    {"chain_id", "first_node", "height", "insecure", "key", "nodes", "trust", "zone"}
+)
 _NODE: Final = frozenset({"id", "client_address", "peer_address", "certificates"})
 _CHAIN_ID_BYTES: Final = 32
 
@@ -68,6 +77,7 @@ class Profile:
         file: The file from which it was loaded, if any.
         trust: The other members whose nodes may see any value that a client writes, as its own
             member's node may.
+        zone: The IANA name of the zone of times that state none; empty if they are refused.
     """
 
     chain_id: bytes
@@ -78,6 +88,7 @@ class Profile:
     first_node: str = ""
     file: Path | None = field(default=None, compare=False, repr=False)
     trust: tuple[str, ...] = ()
+    zone: str = ""
 
     @classmethod
     def load(cls, path: str | Path) -> "Profile":
@@ -107,6 +118,15 @@ class Profile:
         """The members that its nodes belong to."""
         return {owner_of(node.node_id) for node in self.nodes}
 
+    @property
+    def time_zone(self) -> tzinfo | None:
+        """The zone that `zone` names, if any."""
+        return zones.read_zone(self.zone, zones.PROFILE) if self.zone else None
+
+    def for_others(self) -> "Profile":
+        """Returns the chain and its nodes, without what this profile's user has chosen."""
+        return Profile(self.chain_id, self.nodes, self.height, self.insecure)
+
     def save(self, path: str | Path) -> None:
         """Writes the profile, atomically replacing an existing file.
 
@@ -130,6 +150,8 @@ class Profile:
             top["first_node"] = self.first_node
         if self.trust:
             top["trust"] = list(self.trust)
+        if self.zone:
+            top["zone"] = self.zone
         tables = [_lines(top)]
         for node in self.nodes:
             table: dict[str, object] = {
@@ -192,7 +214,14 @@ def _read(content: dict[str, Any], folder: Path) -> Profile:
         raise ValueError(f"first_node is {first!r}, not one of the ids {', '.join(ids)}")
     key_file = folder / key if key else None
     trust = _members(content.get("trust", []))
-    return Profile(chain_id, trusted, height, insecure, key_file, first, trust=trust)
+    zone = _zone(content["zone"]) if "zone" in content else ""
+    return Profile(chain_id, trusted, height, insecure, key_file, first, trust=trust, zone=zone)
+
+
+def _zone(content: Any) -> str:
+    if not isinstance(content, str) or zones.read_zone(content, zones.PROFILE) is None:
+        raise ValueError(f'zone must be an IANA name such as "Europe/Berlin", not {content!r}')
+    return content
 
 
 def _members(content: Any) -> tuple[str, ...]:

@@ -42,6 +42,8 @@ TABLE: Final = Dialect(
     lambda name: name.rpartition("/")[2].lower() != "localtime",
 )
 DEVICE: Final = Dialect(re.compile(r"UTC|[+-][01]\d:\d\d"), lambda _: True)
+PROFILE: Final = Dialect(re.compile("UTC"), TABLE.takes_name)
+"""A fixed offset that is set once would be wrong for half of each year."""
 
 
 def read_zone(name: str, dialect: Dialect) -> tzinfo | None:

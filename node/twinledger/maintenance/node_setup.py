@@ -149,7 +149,7 @@ def _peers(path: Path, genesis: Genesis, record: Node) -> Profile:
     if not set(own.certificates) & set(TrustedNode.of(record).certificates):
         detail = f"{path} names another {record.node_id} than the {JOIN_FILE} in this folder"
         raise LedgerError(Code.CONFIG_INVALID, detail)
-    return replace(profile, key=None, first_node="")
+    return profile.for_others()
 
 
 def _admin_key(folder: Path, member: Member, key: Path | None) -> Path | None:

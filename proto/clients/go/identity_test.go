@@ -99,3 +99,14 @@ func TestABadProfileSaysWhatIsWrong(t *testing.T) {
 	path := fileWith(t, chain+"insecure = true\nkey = \"my.key\"\n"+node, 0o644)
 	equal(t, Must(loadProfile(path)).Key, filepath.Join(filepath.Dir(Must(filepath.EvalSymlinks(path))), "my.key"))
 }
+
+func TestAProfileMayNameAZoneAndTrustedMembers(t *testing.T) {
+	top := fmt.Sprintf("chain_id = \"%064d\"\ninsecure = true\n", 0)
+	node := "[[nodes]]\nid = \"a-1\"\nclient_address = \"h:1\"\npeer_address = \"h:2\"\n"
+	p := Must(parseProfile(top + "zone = \"Europe/Berlin\"\ntrust = [\"maker\"]\n" + node))
+	equal(t, p.Zone, "Europe/Berlin")
+	equal(t, p.Trust, []string{"maker"})
+	for _, line := range []string{"zone = 1\n", "trust = \"maker\"\n", "trust = [1]\n"} {
+		failsWith(t, errorOf(loadProfile(fileWith(t, top+line+node, 0o644))), ErrConfigInvalid)
+	}
+}

@@ -18,6 +18,8 @@ type profile struct {
 	Height    uint64
 	Key       string
 	Insecure  bool
+	Trust     []string // other members whose nodes may see any value
+	Zone      string   // of times that state none; a time.Time always does
 	Nodes     []trustedNode
 }
 

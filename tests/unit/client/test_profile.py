@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -29,6 +30,21 @@ def fault(folder: Path, text: str) -> str:
 def test_a_profile_reads_back_as_it_was_written(tmp_path):
     PROFILE.save(tmp_path / "profile.toml")
     assert Profile.load(tmp_path / "profile.toml") == PROFILE
+
+
+def test_a_zone_and_trust_stay_when_the_nodes_change_but_are_not_handed_to_others(tmp_path):
+    own = replace(PROFILE, zone="Europe/Berlin", trust=("sensors",), key=tmp_path / "my.key")
+    own.with_nodes(NODES[:1], 13).save(tmp_path / "profile.toml")
+    loaded = Profile.load(tmp_path / "profile.toml")
+    assert (loaded.time_zone, loaded.trust) == (ZoneInfo("Europe/Berlin"), ("sensors",))
+    assert own.for_others() == PROFILE
+
+
+@pytest.mark.parametrize(
+    "zone", ['"Berlin"', '"+01:00"', '"localtime"', '"Europe"', '""', "1", "[]"]
+)
+def test_a_zone_must_be_an_iana_name(tmp_path, zone):
+    assert "IANA name" in fault(tmp_path, f"zone = {zone}\n{PROFILE.to_toml()}")
 
 
 def test_the_key_path_of_a_profile_is_relative_to_the_profile(tmp_path):

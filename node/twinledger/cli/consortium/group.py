@@ -152,8 +152,8 @@ def profile(out: Path, key: Path | None, connection: Connection) -> None:
     Without --key it names no key and can be handed over: to a newcomer, to a client whose profile
     is outdated, or to a node that was down while others changed their certificates (`node run
     --peers`). Whoever receives it makes a profile of their own from it, with --key. A profile that
-    is written over itself keeps its key. It gets the ledger's addresses, also in place of a
-    tunnel's.
+    is written over itself keeps its key, zone and trust. It gets the ledger's addresses, also in
+    place of a tunnel's.
     """
     if (start := start_of(out)).strip() and not _PROFILE_LINE.search(start):
         raise LedgerError(
@@ -171,7 +171,7 @@ def profile(out: Path, key: Path | None, connection: Connection) -> None:
     fresh = connection.run(work)
     source = connection.profile_file
     if source is None or source.resolve() != out.resolve():
-        fresh = replace(fresh, key=None, first_node="")
+        fresh = fresh.for_others()
     if key is not None:
         fresh = replace(fresh, key=key.resolve())
     fresh.save(out)

@@ -79,6 +79,16 @@ test("the error for a wrong file never quotes a key", async () => {
   }
 });
 
+test("a profile may name a zone and trusted members", async () => {
+  const { zone, trust } = await loadProfile(
+    saved(`zone = "Europe/Berlin"\ntrust = ["maker"]\n${PROFILE}`),
+  );
+  assert.deepEqual([zone, trust], ["Europe/Berlin", ["maker"]]);
+  for (const line of ["zone = 1", 'trust = "maker"', "trust = [1]"]) {
+    await assert.rejects(loadProfile(saved(`${line}\n${PROFILE}`)), { code: "CONFIG_INVALID" });
+  }
+});
+
 test("a profile's key is relative to it, and what it does not define is refused", async () => {
   const { key, nodes } = await loadProfile(saved(PROFILE));
   assert.equal(key, join(folder, "gateway.key"));

@@ -39,6 +39,10 @@ export interface Profile {
   readonly key?: string;
   /** The id of the node to ask first. */
   readonly firstNode?: string;
+  /** The other members whose nodes may see any value. */
+  readonly trust?: readonly string[];
+  /** The zone of times that state none. This client takes no such time. */
+  readonly zone?: string;
   /** The path from which it was loaded. A client notes beside it who has told of protocol 3. */
   readonly file?: string;
 }
@@ -54,11 +58,17 @@ const NONCE_BYTES = 24;
 export function loadProfile(path: string): Promise<Profile> {
   return naming(`profile ${path}`, async () => {
     const table: Table = parse((await readText(path)).text);
-    only(table, "chain_id", "first_node", "height", "insecure", "key", "nodes");
+    only(table, "chain_id", "first_node", "height", "insecure", "key", "nodes", "trust", "zone");
     const { height = 0, insecure = false, key, nodes, first_node: firstNode } = table;
+    const { trust = [], zone } = table;
     check(typeof insecure === "boolean", "insecure must be true or false");
     check(isWithin(height, 0, Number.MAX_SAFE_INTEGER), "height must be a whole number");
     check(key === undefined || typeof key === "string", "key must be the name of a file");
+    check(
+      Array.isArray(trust) && trust.every((member) => typeof member === "string"),
+      'trust must be a list of members, such as ["maker"]',
+    );
+    check(zone === undefined || typeof zone === "string", "zone must be the name of a time zone");
     check(Array.isArray(nodes) && nodes.length > 0, "nodes must be a list of at least one");
     const trusted = nodes.map((node) => trustedNode(node, insecure));
     const first = trusted.find((node) => node.id === firstNode);
@@ -70,6 +80,8 @@ export function loadProfile(path: string): Promise<Profile> {
       insecure,
       key: key ? resolve(dirname(path), key) : undefined,
       firstNode: first?.id,
+      trust,
+      zone,
       file: resolve(path),
     };
   });
