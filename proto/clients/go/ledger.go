@@ -35,6 +35,8 @@ type Config struct {
 	// Timeout limits each transaction and each page of a read, in addition to the call's context.
 	// The default is 30 seconds.
 	Timeout time.Duration
+	// AllowImplausible records times in 1970, and latitudes and longitudes that are out of range.
+	AllowImplausible bool
 }
 
 // A Ledger is a client of one ledger. It is safe for concurrent use.
@@ -52,6 +54,8 @@ type Ledger struct {
 	blockTimeUs int64
 	open        context.Context
 	close       context.CancelFunc
+
+	allowsImplausible bool
 
 	expectsProtocol3 bool // whether the user has said that it is agreed
 
@@ -89,6 +93,7 @@ func Connect(ctx context.Context, config Config) (*Ledger, error) {
 		return nil, err
 	}
 	l := &Ledger{identity: config.Identity, chainID: p.ChainID, timeout: cmp.Or(config.Timeout, 30*time.Second)}
+	l.allowsImplausible = config.AllowImplausible
 	switch key := cmp.Or(config.Key, p.Key); {
 	case l.timeout < time.Millisecond:
 		return nil, errorf(ErrBadRequest, "Config.Timeout is %s; write 30*time.Second, for example", l.timeout)

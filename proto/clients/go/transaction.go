@@ -139,6 +139,11 @@ func (l *Ledger) draft(options SignOptions, operations []Operation) (*Transactio
 	if err := checkObserved(body.Operations, l.Now()); err != nil {
 		return nil, err
 	}
+	if !l.allowsImplausible {
+		if err := checkPlausible(body.Operations); err != nil {
+			return nil, err
+		}
+	}
 	t, err := newTransaction(body)
 	if err == nil {
 		t.labels = labels

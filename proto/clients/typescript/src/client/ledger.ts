@@ -62,6 +62,8 @@ export interface ConnectOptions extends CallOptions {
   discover?: boolean;
   /** If false, reads believe the node. That suits only a node that you run yourself. */
   verify?: boolean;
+  /** Record times in 1970, and latitudes and longitudes that are out of range. */
+  allowImplausible?: boolean;
 }
 
 /**
@@ -79,6 +81,7 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
     "addresses",
     "discover",
     "verify",
+    "allowImplausible",
     "timeoutMs",
     "signal",
   );
@@ -98,6 +101,7 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
   const session = new Session(
     new Nodes(profile, identity, addresses, discover),
     positive("timeoutMs", timeoutMs),
+    options.allowImplausible === true,
   );
   const light = new LightClient(session, typeof source === "string" ? `${source}.head` : undefined);
   const limit = session.limit({ signal: options.signal });

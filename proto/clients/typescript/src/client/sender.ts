@@ -18,6 +18,7 @@ import {
 import { type CallOptions, type Limit, sleep } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import { Planner } from "./planner.js";
+import { checkPlausible } from "./plausible.js";
 import type { Reads } from "./reads.js";
 import { type Receipt, receiptOf } from "./records.js";
 import type { Session } from "./session.js";
@@ -76,7 +77,10 @@ export class Sender {
   draft(operations: Operations, options: WriteOptions = {}, lifetimeMs = LIFETIME_MS): Draft {
     const { chainId, identity } = this.session.nodes.caller;
     const authors = options.authors ?? [identity];
-    return new Draft(chainId, authors, operations, this.session.nowUs, lifetimeMs, options.public);
+    const { nowUs, allowsImplausible } = this.session;
+    const draft = new Draft(chainId, authors, operations, nowUs, lifetimeMs, options.public);
+    if (!allowsImplausible) draft.operations.forEach(checkPlausible);
+    return draft;
   }
 
   async submit(operations: Operations, options: WriteOptions): Promise<Receipt> {

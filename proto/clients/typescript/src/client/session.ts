@@ -32,6 +32,7 @@ export class Session {
   constructor(
     readonly nodes: Nodes,
     readonly timeoutMs: number,
+    readonly allowsImplausible = false,
   ) {
     this.reporters = new Reporters(nodes, !this.expectsProtocol3);
   }
