@@ -4,7 +4,7 @@ Fields: `purpose`, `name` (the key's owner, member/name), `public_key` (hex), an
 `private_key` (hex) or, if sealed, `salt`, `operations`, `memory` (the parameters of argon2id,
 memory in bytes) and `sealed_key` (hex of libsodium's secretbox: nonce || box). An Ed25519 private
 key is its 32-byte seed. A transport key is PKCS #8 in PEM, and its public half is its certificate
-in DER.
+in DER. A backup's key is symmetric, and has no public half.
 """
 
 from __future__ import annotations
@@ -43,6 +43,7 @@ class Purpose(StrEnum):
     WITNESS = "witness"
     LOG = "log"
     TRANSPORT = "transport"
+    BACKUP = "backup"
 
 
 @frozen

@@ -17,7 +17,13 @@ from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import is_name
 from twinledger.ledger.untrusted import excerpt
-from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid, check_follows
+from twinledger.maintenance.auditing.content import should_hold_content
+from twinledger.maintenance.backup_folder import (
+    BackupFolder,
+    backup_invalid,
+    check_follows,
+    lacks_content,
+)
 from twinledger.node.snapshots.backup import snapshot_to_back_up
 from twinledger.storage.disk.failure import as_storage_failure
 from twinledger.storage.disk.room import RESERVE_BYTES
@@ -34,10 +40,11 @@ _PAGE_BYTES: Final = 4 << 20
 _WRITTEN_AT_ONCE: Final = 200
 
 
-def write_backup(folder: Path, backup: Path) -> int:
+def write_backup(folder: Path, backup: Path, *, refuse_holder: bool = False) -> int:
     """Backs up a stopped node, or extends an earlier backup; returns the last height.
 
-    An interrupted backup is resumed.
+    An interrupted backup is resumed. Content is not in the data folder: a caller that will not add
+    it passes `refuse_holder`, so that a node which holds some gets BACKUP_LACKS_CONTENT.
 
     Raises:
         LedgerError: DATA_IN_USE, CONFIG_INVALID, DATA_DAMAGED; BACKUP_INVALID if `backup` is not a
@@ -47,6 +54,8 @@ def write_backup(folder: Path, backup: Path) -> int:
     target = BackupFolder(backup)
     refuse_within(folder, backup)
     with opened_copy(folder, _create_parent(backup.resolve())) as (copy, stores):
+        if refuse_holder:
+            _refuse_holder(copy.node_id, stores)
         target.begin(copy.genesis)
         target.add_certificates(encode_certificates(raw for _, raw in stores.heads.changes()))
         if stores.log.oldest > 1:
@@ -58,6 +67,14 @@ def write_backup(folder: Path, backup: Path) -> int:
         if (newest := stores.heads.newest) is not None:
             target.add_newest_certificate(newest)
         return height
+
+
+def _refuse_holder(node_id: NodeId, stores: Stores) -> None:
+    if stores.chain.applied_height is None:
+        if stores.committed:
+            raise lacks_content(f"{node_id} may hold some, but has no chain that would tell")
+    elif should_hold_content(stores.chain, node_id):
+        raise lacks_content(f"{node_id} holds some, but not beside its data folder")
 
 
 def _create_parent(backup: Path) -> Path:

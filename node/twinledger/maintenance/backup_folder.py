@@ -6,7 +6,7 @@
     snapshots/...      the newest snapshots, if the log does not reach back to genesis
     blocks/INDEX       log entries from an index on, in the chunk format of snapshots
     behind             a height, and why the ledger may have been beyond it; absent if it was not
-    private/...        content with its keys, only on request (`content_backup`)
+    private/...        content with its encrypted keys (`content_backup`)
 
 Every file is written atomically and never changes, except that `behind` and the certificates are
 replaced by newer ones. The blocks are linked by their rolling hashes; only a snapshot bridges a
@@ -343,6 +343,11 @@ def _entries(chunk: bytes) -> Sequence[Entry]:
     for previous, entry in pairwise(entries):
         check_follows(previous, entry)
     return entries
+
+
+def lacks_content(why: str) -> LedgerError:
+    """Returns the refusal of a backup that would have no private content."""
+    return LedgerError(Code.BACKUP_LACKS_CONTENT, why)
 
 
 def backup_invalid(detail: str) -> LedgerError:

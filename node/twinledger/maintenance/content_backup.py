@@ -2,17 +2,24 @@
 
 They are read from the node's disk, and no call returns them: the operator who may ask a node for a
 backup need not be one of their readers.
+
+    private/key            a random secret, sealed with the operator's passphrase
+    private/content/       the items, encrypted as on the node
+    private/content-keys/  their keys, each encrypted with that secret
 """
 
 import os
 from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from twinledger.consortium.files.genesis import chain_id
+from twinledger.credentials.key_files import AskPassphrase, write_key
 from twinledger.files import durable, paths
 from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.key_file import Purpose, StoredKey
 from twinledger.maintenance.backup_folder import backup_invalid
 from twinledger.node.configuration import Configuration
 from twinledger.storage.content import copying
@@ -22,6 +29,8 @@ from twinledger.storage.folder.copy import held, refuse_within
 
 PRIVATE: Final = "private"
 """The folder of a backup that holds its content."""
+_KEY: Final = "key"
+_SECRET_BYTES: Final = 32
 
 
 def has_content(backup: Path) -> bool:
@@ -29,11 +38,23 @@ def has_content(backup: Path) -> bool:
     return paths.is_dir(backup / PRIVATE)
 
 
-def back_up_content(settings: Configuration, backup: Path) -> int:
+def is_encrypted(backup: Path) -> bool:
+    """Returns whether a backup has a passphrase. Those of release 1.2.0 have none."""
+    return paths.exists(backup / PRIVATE / _KEY)
+
+
+def node_has_content(settings: Configuration) -> bool:
+    """Returns whether there is any content in the folders that a node's settings name."""
+    with as_storage_failure("look for private content"):
+        return settings.content_store(_chain_id(settings)).folders.has_items
+
+
+def back_up_content(settings: Configuration, backup: Path, passphrase: bytes) -> int:
     """Makes a backup's content that of a running or stopped node; returns its number of items.
 
     Raises:
-        LedgerError: BACKUP_INVALID, CONFIG_INVALID.
+        LedgerError: BACKUP_INVALID, CONFIG_INVALID; KEY_LOCKED if the backup has another
+            passphrase.
         StorageFailure: a disk refused.
     """
     if not paths.is_dir(settings.node.data_dir):  # or a copy of the settings would seem to work
@@ -43,7 +64,11 @@ def back_up_content(settings: Configuration, backup: Path) -> int:
         store = _store(settings, backup)
         make_folder(backup / PRIVATE)
         with durable.locked(backup / PRIVATE):
-            return copying.back_up(store, _folders(backup))
+            if is_encrypted(backup):
+                secret = _read_secret(backup, passphrase)
+            else:
+                secret = _create_secret(backup, passphrase)
+            return copying.back_up(store, _folders(backup, secret))
 
 
 def loss_warnings(settings: Configuration, backup: Path) -> list[str]:
@@ -57,24 +82,56 @@ def loss_warnings(settings: Configuration, backup: Path) -> list[str]:
     return [warning] if count else []
 
 
-def restore_content(backup: Path, settings: Configuration) -> int:
+def restore_content(backup: Path, settings: Configuration, ask: AskPassphrase) -> int:
     """Gives a stopped node the content that it lacks; returns the number of those items.
 
     Raises:
-        LedgerError: BACKUP_INVALID, CONFIG_INVALID, DATA_IN_USE.
+        LedgerError: CONFIG_INVALID, DATA_IN_USE, KEY_LOCKED; BACKUP_INVALID, also after all that
+            can be read of a damaged backup was restored.
         StorageFailure: a disk refused.
     """
     if not has_content(backup):
-        raise backup_invalid(f"{backup} was made without --content")
+        raise backup_invalid(f"{backup} has no private content")
     data = settings.node.data_dir
     lock = held(data) if paths.is_dir(data / "log") else nullcontext()
     with lock, as_storage_failure("restore the content"):
-        return copying.restore(_folders(backup), _store(settings, backup))
+        store = _store(settings, backup)
+        secret = _read_secret(backup, ask(backup / PRIVATE)) if is_encrypted(backup) else None
+        saved = _folders(backup, secret)
+        count = copying.restore(saved, store)
+        if unreadable := copying.unreadable_keys(saved):
+            cause = "damaged" if secret else f"damaged, or {backup / PRIVATE / _KEY} is missing"
+            raise LedgerError(
+                Code.BACKUP_INVALID,
+                f"the keys of {unreadable:,} of its items are {cause}",
+                next_step=f"Items restored: {count:,}. Restore another backup to add the rest.",
+            )
+    return count
+
+
+def _create_secret(backup: Path, passphrase: bytes) -> bytes:
+    key = StoredKey(Purpose.BACKUP, "backup", b"", os.urandom(_SECRET_BYTES))
+    write_key(backup / PRIVATE / _KEY, key, passphrase)
+    return key.private_key
+
+
+def _read_secret(backup: Path, passphrase: bytes) -> bytes:
+    """Unlike `read_key`, this accepts any permissions: the medium may be unable to keep them."""
+    path = backup / PRIVATE / _KEY
+    try:
+        key = StoredKey.decode(read_file(path, Code.BACKUP_INVALID).decode(errors="replace"))
+    except LedgerError as error:
+        raise backup_invalid(f"{path}: {error.detail}") from error
+    return replace(key, name=str(path)).opened(passphrase).private_key
+
+
+def _chain_id(settings: Configuration) -> bytes:
+    return chain_id(read_file(settings.node.genesis, Code.CONFIG_INVALID))
 
 
 def _store(settings: Configuration, backup: Path) -> copying.Folders:
     """Returns the folders of a node, if this user may copy between them and a backup."""
-    own = chain_id(read_file(settings.node.genesis, Code.CONFIG_INVALID))
+    own = _chain_id(settings)
     if own != chain_id(read_file(backup / "genesis.json", Code.BACKUP_INVALID)):
         raise backup_invalid(f"{backup} is of another chain than the node {settings.node.id}")
     data = settings.node.data_dir
@@ -88,5 +145,5 @@ def _store(settings: Configuration, backup: Path) -> copying.Folders:
     return store
 
 
-def _folders(backup: Path) -> copying.Folders:
-    return copying.Folders(backup / PRIVATE / "content", backup / PRIVATE / "content-keys")
+def _folders(backup: Path, secret: bytes | None = None) -> copying.Folders:
+    return copying.Folders(backup / PRIVATE / "content", backup / PRIVATE / "content-keys", secret)

@@ -22,10 +22,10 @@ from twinledger.client.internal.connection import (
 )
 from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
+from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid, lacks_content
 from twinledger.storage.snapshots.manifest_parts import ManifestParts
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
-from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
+from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse, GetStatusRequest
 
 _PART_S: Final = 60.0
 """The timeout for each part."""
@@ -35,10 +35,20 @@ _AGAIN_S: Final = 0.2
 _LAGGING: Final = RETRYABLE - {Code.CONNECTION_LOST}
 
 
-def back_up_running(name: str, trusted: Profile, identity: Identity | None, out: Path) -> int:
+def back_up_running(
+    name: str,
+    trusted: Profile,
+    identity: Identity | None,
+    out: Path,
+    *,
+    refuse_holder: bool = False,
+) -> int:
     """Backs up a running node, or extends an earlier backup; returns the last height.
 
     If no majority confirms that the node has the newest block, `BackupFolder.doubt` says so.
+
+    No call returns content. A caller that will not add it passes `refuse_holder`, so that a node
+    which holds some gets BACKUP_LACKS_CONTENT.
 
     Raises:
         LedgerError: NO_SUCH_NODE, CONFIG_INVALID, CONNECTION_LOST; BACKUP_INVALID if the parts are
@@ -46,16 +56,23 @@ def back_up_running(name: str, trusted: Profile, identity: Identity | None, out:
         StorageFailure: the disk refused.
     """
     endpoints = endpoints_named(name, endpoints_of(trusted))
-    return asyncio.run(_fetch(endpoints, identity, trusted.chain_id, BackupFolder(out)))
+    folder = BackupFolder(out)
+    return asyncio.run(_fetch(endpoints, identity, trusted.chain_id, folder, refuse_holder))
 
 
 async def _fetch(
-    endpoints: Sequence[Endpoint], identity: Identity | None, chain_id: bytes, out: BackupFolder
+    endpoints: Sequence[Endpoint],
+    identity: Identity | None,
+    chain_id: bytes,
+    out: BackupFolder,
+    refuse_holder: bool,
 ) -> int:
     nodes = Nodes(endpoints, ReadTokens(identity, chain_id))
     try:
         receiver = BackupReceiver(out, chain_id)
         doubt = await _catch_up(nodes.current)
+        if refuse_holder:
+            await _refuse_holder(nodes.current)
         await _receive_all(nodes.current, receiver)
         if receiver.height is None:
             raise LedgerError(Code.CONNECTION_LOST, f"{nodes.current.address} ended it early")
@@ -87,6 +104,17 @@ async def _catch_up(node: RemoteNode) -> str:
     if height is None:
         return f"{name} had no leader, so it may have been cut off from the others"
     return f"{name} was behind its leader, who had reached height {height}"
+
+
+async def _refuse_holder(node: RemoteNode) -> None:
+    try:
+        status = await node.operator.GetStatus(GetStatusRequest(), timeout=_PART_S)
+    except grpc.aio.AioRpcError as error:
+        raise from_rpc(error, node.address) from error
+    if not status.HasField("holds_content"):
+        raise lacks_content(f"{status.node_id} does not say whether it holds some")
+    if status.holds_content:
+        raise lacks_content(f"{status.node_id} holds some, which is read from its disk")
 
 
 async def _receive_all(node: RemoteNode, receiver: "BackupReceiver") -> None:

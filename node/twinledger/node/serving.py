@@ -309,6 +309,7 @@ def _operator_service(
         heads=components.heads,
         archive=components.archive,
         content=components.holdings.alarms,
+        content_folders=components.holdings.store.folders,
         segments=components.segments,
         growth=components.growth,
         default_allowance=components.allowance,

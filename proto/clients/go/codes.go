@@ -524,6 +524,8 @@ const (
 	ErrSnapshotInvalid Code = "SNAPSHOT_INVALID"
 	// ErrBackupInvalid: The backup is damaged or not the one it should be.
 	ErrBackupInvalid Code = "BACKUP_INVALID"
+	// ErrBackupLacksContent: The backup would lack the node's private values, files and series.
+	ErrBackupLacksContent Code = "BACKUP_LACKS_CONTENT"
 	// ErrSnapshotGone: This node no longer has that snapshot (a saved copy of the ledger's data).
 	ErrSnapshotGone Code = "SNAPSHOT_GONE"
 	// ErrFormatUnknown: The data was written in a format this version does not know.
@@ -1076,6 +1078,7 @@ var catalogue = []catalogueEntry{
 	{ErrIdentityNeeded, "Revoking the identity could freeze what a sign-off guards", "Nothing was sent. Lift or change that sign-off first, while the identity can still sign. If its key is lost or stolen, rotate the key instead. To revoke it all the same, add --force (force=True).", false},
 	{ErrSnapshotInvalid, "The snapshot (a saved copy of the ledger's data) is damaged or does not match its description", "Nothing of it was installed. Take it from another node or another backup.", false},
 	{ErrBackupInvalid, "The backup is damaged or not the one it should be", "Nothing was restored. Take another backup, or let the node join again.", false},
+	{ErrBackupLacksContent, "The backup would lack the node's private values, files and series", "Nothing was saved. Run the command on the node's machine with --content NODE_TOML, or leave them out with --no-content.", false},
 	{ErrSnapshotGone, "This node no longer has that snapshot (a saved copy of the ledger's data)", "Ask it for its newest one; a node that catches up does so by itself.", false},
 	{ErrFormatUnknown, "The data was written in a format this version does not know", "Start the version that wrote it, or a newer one. Data from before release 1.0 cannot be used: found the ledger again, or make a new devnet in another folder. From a data folder of format 1, scripts/export_format_1.py writes an archive that the new ledger can import.", false},
 	{ErrConfigInvalid, "A file, folder or setting cannot be used", "Check the one that the message names, correct it, and try again.", false},

@@ -238,9 +238,10 @@ def test_a_recovery_says_to_move_the_content_and_then_every_holder_has_it_again(
             node.kill()
 
 
-def test_no_backup_from_before_an_erasure_has_the_value_nor_has_its_restored_folder(
-    holders, tmp_path
+def test_no_backup_shows_a_value_or_its_key_in_clear_nor_does_its_restored_folder(
+    holders, tmp_path, monkeypatch
 ):
+    monkeypatch.setenv("TWINLEDGER_PASSPHRASE", "open sesame")
     layout, twin_id, out = holders.devnet.layout, holders.new_twin(), tmp_path / "backups"
     out.mkdir()
     with holders.client(AUTHOR) as author:

@@ -23,17 +23,34 @@ def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
         user.type("twin", "create", twin, *access)
         user.type("twin", "set", twin, "price=4217", *own)
         user.type("twin", "record", twin, "pulse", "7319", *own)
-    user.type(*backup)
-    user.fail("made without --content", "node", "restore", "saved", "--content", config)
-    saved = user.type(*backup, "--content", config)
+    remote = (*backup[:5], "--profile", devnet / "profile.toml")
+    remote += ("--key", devnet / "keys/utility.admin.key")
+    assert "TWINLEDGER_PASSPHRASE" in user.fail("--no-content", *backup)
+    user = User(TWINLEDGER_PASSPHRASE="open sesame")
+    assert "BACKUP_LACKS_CONTENT" in user.fail("--no-content", *remote)
+    assert not Path("saved").exists()
+    user.type(*remote, "--no-content")
+    user.fail("has no private content", "node", "restore", "saved", "--content", config)
+    saved = user.type(*backup)
+    keys = [path.read_bytes() for path in node.glob("content-keys/**/*.key")]
+    copies = [path.read_bytes() for path in Path("saved/private/content-keys").rglob("*.key")]
+    assert len(keys) == len(copies) == 4
+    assert not any(key in copy for key in keys for copy in copies)
     user.type("twin", "erase", "gone", "--all", "--yes", *access)
-    assert "was not updated" in user.type(*backup)
+    user.fail("would not be updated", *remote)
+    assert "was not updated" in user.type(*backup, "--no-content")
     user.fail("DATA_IN_USE", "node", "restore", "saved", "--content", config)
 
     user.type("devnet", "down", *at)
     for folder in ("content", "content-keys"):
         shutil.rmtree(node / folder)
-    user.fail("may be the only copy", "node", "backup", node / "data", "saved", "--content", config)
+    user.fail("may be the only copy", "node", "backup", node / "data", "saved")
+    user.fail("BACKUP_LACKS_CONTENT", "node", "backup", node / "data", "another")
+    mistaken = User(TWINLEDGER_PASSPHRASE="open barley")
+    mistaken.fail("wrong passphrase", "node", "restore", "saved", "--content", config)
+    Path("saved/private/key").rename("key")
+    user.fail("is missing", "node", "restore", "saved", "--content", config)
+    Path("key").rename("saved/private/key")
     user.follow(Step.RESTORE_CONTENT, saved)
     user.fail("should have been destroyed", "node", "audit", node / "data")
 
@@ -44,7 +61,7 @@ def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
     user.fail("SERIES_ERASED", "twin", "samples", "gone", "pulse", *access)
     user.type("content", "status", "gone", "--wait", *access)
     until(lambda: keys_in(node) == 1, "the erasure")
-    user.type(*backup, "--content", config)
+    user.type(*remote, "--content", config)
     assert len([*Path("saved/private/content-keys").glob("??/*/*.key")]) == 1
     user.type("devnet", "down", *at)
     assert "seals that were checked: 2" in user.type("node", "audit", node / "data")

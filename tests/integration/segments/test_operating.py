@@ -211,7 +211,10 @@ def erase(site, *twins):
         site.client("plant").content.erase(twin, everything=True)
 
 
-def test_a_replacement_and_a_newcomer_get_their_samples_although_all_blocks_are_pruned(site):
+def test_a_replacement_and_a_newcomer_get_their_samples_although_all_blocks_are_pruned(
+    site, monkeypatch
+):
+    monkeypatch.setenv("TWINLEDGER_PASSPHRASE", "open sesame")
     site.back_up("--content", site.nodes["plant"].config)
     erase(site, "erased", "common-erased")
     site.prune(*MEMBERS)
@@ -302,7 +305,7 @@ def test_the_only_survivor_gives_each_fresh_node_its_samples_and_no_erased_one(s
 def test_after_a_recovery_an_erasure_reaches_files_that_were_erased_at_a_lost_height(site):
     erase(site, "common-erased")
     site.prune("plant")
-    site.back_up()
+    site.back_up("--no-content")
     site.prune("plant")  # so the new epoch's erasures have lower heights than the lost one
     site.record(UNSEALED, ["common"])
     erase(site, "erased")
@@ -331,7 +334,7 @@ def test_a_mirror_gives_the_nodes_a_day_whose_seal_and_erasure_a_recovery_has_lo
     folder, twins = MirrorProcess(site.layout.path).folder, ("kept", "later", "common", "alone")
     erase(site, "common-erased")
     site.prune("plant")
-    site.back_up()
+    site.back_up("--no-content")
     site.seal()
     shutil.rmtree(folder / "lake")
     site.check_mirror("plant", folder, "erased", *twins)  # now from the seals

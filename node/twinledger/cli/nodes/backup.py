@@ -1,12 +1,18 @@
 """`twinledger node backup` and `node restore`: save a chain, and make a data folder from it."""
 
+import os
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
+from twinledger.cli.shell.connection import (
+    DEVNET_VARIABLE,
+    caller_options,
+    find_caller,
+    find_trusted,
+)
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE
@@ -18,8 +24,10 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
+from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase
 from twinledger.consensus import NodeId
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
 
 if TYPE_CHECKING:
@@ -33,13 +41,17 @@ _WHAT_TO_DO = (
     "Back up another node, or repeat this when the node has caught up. --allow-behind accepts it."
 )
 _CONTENT_SAVED = (
-    "{folder} holds {items} of private values, files and series, with their keys: keep it secret."
-    " What is erased from now on stays readable there until you repeat this backup, and in its"
-    " copies until you destroy them.\nTo restore it: {command}"
+    "{folder} holds {items} of private values, files and series, encrypted with your passphrase."
+    " Keep that apart from this machine. What is erased from now on stays in the backup until you"
+    " repeat it, and in its copies until you destroy them.\nTo restore it: {command}"
 )
 _CONTENT_LEFT = (
     "The private content in this backup was not updated, and still has what was erased since it was"
-    " saved. Add --content."
+    " saved. Repeat it without --no-content."
+)
+_HOW_TO_ENCRYPT = (
+    "Nothing was saved. Set TWINLEDGER_PASSPHRASE or TWINLEDGER_PASSPHRASE_FILE, run the command in"
+    " a terminal to be asked, or leave them out with --no-content."
 )
 _CONTENT_RESTORED = (
     "Restored {items} of private values, files and series. Start the node: it serves none until it"
@@ -48,11 +60,18 @@ _CONTENT_RESTORED = (
 )
 
 
+class _ContentSource(NamedTuple):
+    """The settings that locate a node's content, and the passphrase to save it with."""
+
+    settings: "Configuration"
+    passphrase: bytes
+
+
 @exampled_command(
     example="""
 twinledger node backup node/data backup
-twinledger node backup --node utility-1 --profile admin.toml backup
 twinledger node backup --node utility-1 --profile admin.toml --content node/node.toml backup
+twinledger node backup --node utility-1 --profile admin.toml --no-content backup
 """,
 )
 @click.argument("paths", metavar="[DATA_DIR] OUT", nargs=-1, required=True, type=DIRECTORY)
@@ -64,8 +83,10 @@ twinledger node backup --node utility-1 --profile admin.toml --content node/node
     "--content",
     type=FILE,
     metavar="NODE_TOML",
-    help="Also save the private values, files and series of this node, on its machine.",
+    help="The node's settings, which say where its private values, files and series are."
+    " Default: those beside DATA_DIR, or in the devnet.",
 )
+@click.option("--no-content", is_flag=True, help="Leave out private values, files and series.")
 @caller_options
 def backup(
     *,
@@ -73,6 +94,7 @@ def backup(
     name: str | None,
     allow_behind: bool,
     content: Path | None,
+    no_content: bool,
     devnet: Path | None,
     profile: Path | None,
     key: Path | None,
@@ -83,7 +105,11 @@ def backup(
     --node and OUT, and call as an admin or operator of its member.
 
     OUT is a folder. Anyone can verify its blocks. It holds nothing that would let a node vote or
-    sign. With --content, whoever can read OUT/private can read all that the node holds.
+    sign.
+
+    Private values, files and series are read from the node's disk, and encrypted with a passphrase.
+    It is taken from TWINLEDGER_PASSPHRASE or TWINLEDGER_PASSPHRASE_FILE, or else asked for. If the
+    node holds some and they cannot be saved, the command fails.
 
     If a running node has no leader or is behind it, its blocks are still saved, but the exit code
     is 1. A stopped node cannot tell whether the ledger has gone on.
@@ -92,24 +118,30 @@ def backup(
     from twinledger.maintenance.backup_folder import BackupFolder
     from twinledger.maintenance.content_backup import PRIVATE
     from twinledger.maintenance.live_backup import back_up_running
-    from twinledger.node.configuration import load
 
     if len(paths) != (1 if name else 2):
         raise click.UsageError("name a stopped node's DATA_DIR and OUT, or --node NODE and OUT")
-    out, settings = paths[-1], load(content) if content else None
+    if content and no_content:
+        raise click.UsageError("use --content or --no-content, not both")
+    out = paths[-1]
     with storage_errors():
+        source = None
+        if not no_content:
+            local = _settings_in_devnet(name, devnet, profile) if name else _settings_of(paths[0])
+            source = _content_source(content, local, out)
+        refuse_holder = source is None and not no_content
         if name is None:
-            height = write_backup(paths[0], out)
+            height = write_backup(paths[0], out, refuse_holder=refuse_holder)
         else:
-            trusted = find_trusted(devnet, profile)
-            height = back_up_running(name, trusted, find_caller(devnet, profile, key, name), out)
+            trusted, caller = find_trusted(devnet, profile), find_caller(devnet, profile, key, name)
+            height = back_up_running(name, trusted, caller, out, refuse_holder=refuse_holder)
         saved = BackupFolder(out)
         warnings = [] if saved.ends_certified else [_NOT_CERTIFIED]
         is_current = None if name is None else not saved.doubt
         warnings += doubt_warnings(out, _WHAT_TO_DO)
         about = {"current": is_current, "certified_at_us": saved.certified_at_us}
         # After the blocks, so that it has all that they commit to.
-        count, of_content = _back_up_content(settings, out)
+        count, of_content = _back_up_content(source, out)
         about |= {} if count is None else {"content_items": count}
         warnings += of_content
     if wants_json():
@@ -126,13 +158,72 @@ def backup(
         click.get_current_context().exit(1)
 
 
-def _back_up_content(settings: "Configuration | None", out: Path) -> tuple[int | None, list[str]]:
-    """Returns the number of items in the backup if they were asked for, and warnings."""
+def _settings_of(data_dir: Path) -> "Configuration | None":
+    from twinledger.maintenance.auditing.content import settings_of
+
+    return settings_of(data_dir, None)
+
+
+def _settings_in_devnet(
+    name: str, devnet: Path | None, profile: Path | None
+) -> "Configuration | None":
+    from twinledger.devnet.layout import Layout
+
+    if profile is None and (folder := devnet or os.environ.get(DEVNET_VARIABLE)):
+        layout = Layout.load(folder)
+        for node in layout.nodes:
+            if name in (node.name, node.client_address):
+                return _settings_of(layout.node_folder(node) / "data")
+    return None
+
+
+def _content_source(
+    named: Path | None, local: "Configuration | None", out: Path
+) -> _ContentSource | None:
+    """Returns what is needed to save the node's content; None if this machine shows none.
+
+    Args:
+        named: The settings file that the user named.
+        local: The settings that were found without it.
+        out: The backup.
+    """
+    from twinledger.maintenance.backup_folder import lacks_content
+    from twinledger.maintenance.content_backup import has_content, node_has_content
+    from twinledger.node.configuration import load
+
+    if named is not None:
+        return _ContentSource(load(named), _passphrase(out))
+    if local is not None and (has_content(out) or node_has_content(local)):
+        return _ContentSource(local, _passphrase(out))
+    if has_content(out):
+        raise lacks_content(f"those in {out} would not be updated")
+    return None
+
+
+def _passphrase(out: Path) -> bytes:
+    from twinledger.maintenance.content_backup import PRIVATE, is_encrypted
+
+    private = out / PRIVATE
+    try:
+        passphrase = ask_passphrase(private) if is_encrypted(out) else new_passphrase(private, True)
+    except LedgerError as error:
+        if error.code is not Code.KEY_LOCKED:
+            raise
+        passphrase = None
+    if passphrase is None:
+        detail = "there is no passphrase to encrypt them with"
+        raise LedgerError(Code.BACKUP_LACKS_CONTENT, detail, next_step=_HOW_TO_ENCRYPT)
+    return passphrase
+
+
+def _back_up_content(source: _ContentSource | None, out: Path) -> tuple[int | None, list[str]]:
+    """Returns the number of items in the backup, if content was saved, and warnings."""
     from twinledger.maintenance.content_backup import back_up_content, has_content, loss_warnings
 
-    if settings is None:
+    if source is None:
         return None, [_CONTENT_LEFT] if has_content(out) else []
-    return back_up_content(settings, out), loss_warnings(settings, out)
+    count = back_up_content(source.settings, out, source.passphrase)
+    return count, loss_warnings(source.settings, out)
 
 
 def doubt_warnings(folder: Path, advice: str = "Look for a newer backup.") -> list[str]:
@@ -170,6 +261,7 @@ def restore(source: Path, node_id: str | None, folder: Path | None, content: Pat
     """
     from twinledger.maintenance.backup import restore_backup
     from twinledger.maintenance.backup_folder import BackupFolder
+    from twinledger.maintenance.content_backup import has_content
 
     if content is not None and node_id is None and folder is None:
         _restore_content(source, content)
@@ -188,6 +280,9 @@ def restore(source: Path, node_id: str | None, folder: Path | None, content: Pat
         click.echo(
             f"Made {folder} up to height {height}. {_age_text(certified_at_us)}Next: {audit}"
         )
+        if has_content(source):
+            command = next_command(Step.RESTORE_CONTENT, backup=source)
+            click.echo(f"A data folder has no private content. To give it to a node: {command}")
 
 
 def _restore_content(source: Path, config: Path) -> None:
@@ -195,5 +290,5 @@ def _restore_content(source: Path, config: Path) -> None:
     from twinledger.node.configuration import load
 
     with storage_errors():
-        count = restore_content(source, load(config))
+        count = restore_content(source, load(config), ask_passphrase)
     print_answer({"content_items": count}, _CONTENT_RESTORED.format(items=plural(count, "item")))

@@ -137,6 +137,12 @@ NODE: dict[Code, Entry] = {
         "Nothing was restored. Take another backup, or let the node join again.",
         LOST,
     ),
+    Code.BACKUP_LACKS_CONTENT: Entry(
+        "The backup would lack the node's private values, files and series",
+        "Nothing was saved. Run the command on the node's machine with --content NODE_TOML, or"
+        " leave them out with --no-content.",
+        STATE,
+    ),
     Code.SNAPSHOT_GONE: Entry(
         "This node no longer has that snapshot (a saved copy of the ledger's data)",
         "Ask it for its newest one; a node that catches up does so by itself.",

@@ -46,6 +46,19 @@ def settings_of(folder: Path, config: Path | None) -> Configuration | None:
     return settings if settings and settings.node.data_dir.resolve() == folder.resolve() else None
 
 
+def should_hold_content(chain: ChainReader, node_id: str) -> bool:
+    """Returns whether the ledger makes a node the holder of any private value, file or series."""
+    member = _member_of(chain, node_id)
+    if member is None:
+        return False
+    return any(_due(chain, member)) or any(held_collections(chain, member))
+
+
+def _member_of(chain: ChainReader, node_id: str) -> str | None:
+    nodes = load_consortium(chain).nodes
+    return next((name for name, node in nodes if node.node_id == node_id), None)
+
+
 @dataclass(frozen=True, slots=True)
 class ContentAudit:
     """Adds the faults of one node's content to an audit. It changes no file."""
@@ -57,10 +70,9 @@ class ContentAudit:
 
     def run(self, node_id: str, settings: Configuration | None) -> None:
         """Checks the content that the settings locate; without them, notes what is unchecked."""
-        nodes = load_consortium(self.chain).nodes
-        member = next((name for name, node in nodes if node.node_id == node_id), None)
+        member = _member_of(self.chain, node_id)
         if settings is None:
-            if member is not None and any(self._due(member)):
+            if member is not None and any(_due(self.chain, member)):
                 self.notes.append(
                     "Private values and files were not checked, since they are not in the data "
                     "folder. Name the node's settings with --config."
@@ -89,24 +101,9 @@ class ContentAudit:
         if audit.checked:
             self.notes.append(f"Segments and seals that were checked: {audit.checked:,}.")
 
-    def _due(self, member: str) -> Iterator[tuple[Reference, int]]:
-        """Yields every version that the member should have, with its number."""
-        for key in self.chain.scan_index(HELD, f"{member}/".encode()):
-            twin_id, _, path = key.decode().partition("/")
-            content, prefix = (
-                find_content(self.chain, twin_id, path),
-                versions_prefix(twin_id, path),
-            )
-            for version_key, raw in self.chain.scan(prefix):
-                version = ContentVersion.decode(raw)
-                if content is not None and may_hold(content, member, version.number):
-                    commitment = bytes.fromhex(version_key[len(prefix) :].decode())
-                    reference = Reference(content.twin_id, path, version.author, commitment)
-                    yield reference, version.number
-
     def _check_due(self, store: ContentStore, member: str) -> None:
         count = 0
-        for reference, number in self._due(member):
+        for reference, number in _due(self.chain, member):
             count += 1
             if problem := self._problem(store, reference):
                 self._report(f"version {number} of {reference}", problem)
@@ -154,3 +151,19 @@ class ContentAudit:
 
 def _staged_before(listing: Listing, erased_through: int) -> bool:
     return listing.staged is not None and listing.staged.erased_through < erased_through
+
+
+def _due(chain: ChainReader, member: str) -> Iterator[tuple[Reference, int]]:
+    """Yields every version that the member should have, with its number."""
+    for key in chain.scan_index(HELD, f"{member}/".encode()):
+        twin_id, _, path = key.decode().partition("/")
+        content, prefix = (
+            find_content(chain, twin_id, path),
+            versions_prefix(twin_id, path),
+        )
+        for version_key, raw in chain.scan(prefix):
+            version = ContentVersion.decode(raw)
+            if content is not None and may_hold(content, member, version.number):
+                commitment = bytes.fromhex(version_key[len(prefix) :].decode())
+                reference = Reference(content.twin_id, path, version.author, commitment)
+                yield reference, version.number

@@ -1,7 +1,9 @@
 """OperatorService: the node's status, and taking the node out of service."""
 
+import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Collection
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from importlib.metadata import version
@@ -33,6 +35,7 @@ from twinledger.node.resources import Resources
 from twinledger.node.segments.keeping import Segments
 from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.backup import BackupSender
+from twinledger.storage.content.copying import Folders
 from twinledger.v1 import operator_service_pb2 as pb
 
 _ROLES: Final = {
@@ -59,6 +62,7 @@ class OperatorService:
     heads: Heads
     archive: Archive
     content: ContentAlarms
+    content_folders: Folders
     segments: Segments
     growth: GrowthWatch
     default_allowance: DefaultAllowance
@@ -70,7 +74,10 @@ class OperatorService:
     @rpc(Audience.STAFF, FIELDS)
     async def get_status(self, _: pb.GetStatusRequest, caller: Caller) -> pb.GetStatusResponse:
         """Returns the node's state."""
-        return self.status(with_writers=caller.record.role in LEDGER_READERS)
+        response = self.status(with_writers=caller.record.role in LEDGER_READERS)
+        with suppress(OSError):  # the field stays absent, which means that the node cannot tell
+            response.holds_content = await asyncio.to_thread(lambda: self.content_folders.has_items)
+        return response
 
     def status(self, *, with_writers: bool = False) -> pb.GetStatusResponse:
         """Returns the node's state, for a caller or for the metrics."""

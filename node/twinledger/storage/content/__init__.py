@@ -2,8 +2,8 @@
 
 Each item has a random key of its own, in a folder apart. Destroying the key makes every copy of the
 item's bytes worthless, also those in snapshots of the disk. Neither folder is in the data folder,
-and a backup has them only on request (``copying``). No database is used, since LevelDB keeps what
-was deleted.
+and a backup has the keys only encrypted (``copying``). No database is used, since LevelDB keeps
+what was deleted.
 
 Unlike the rest of ``storage``, this folder never stops the node: content can be fetched again, so
 every fault is a LedgerError about one item. It does not know the ledger's state, and leaves to its

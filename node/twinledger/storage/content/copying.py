@@ -7,6 +7,9 @@ gets a mark in the store, which only its destruction removes.
 
 No lock is shared with the node. An item counts once its key is copied, which is done last, and
 only if that key was the same before and after its bytes were read.
+
+The items are encrypted already, so a backup encrypts only their keys. Each key keeps a file of its
+own, which an erasure can overwrite. Backups of release 1.2.0 have plain keys.
 """
 
 import filecmp
@@ -14,8 +17,12 @@ import os
 import shutil
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import BinaryIO, Final
+
+from nacl.exceptions import CryptoError
+from nacl.secret import SecretBox
 
 from twinledger.files import durable, paths, platform
 from twinledger.ledger.errors import Code, LedgerError
@@ -27,13 +34,26 @@ _ENTRIES: Final = "entries"
 """The list of a day's segments, which only grows while the day has any."""
 _UNFINISHED: Final = (".part", ".new")
 _PASSES_MAX: Final = 5
+_ENCRYPTED: Final = b"twinledger encrypted key 1\n"
+"""The beginning of an encrypted key's file. A secretbox of the plain file follows."""
 
 
-class Folders(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Folders:
     """The two folders of one chain's content."""
 
     content: Path
     keys: Path
+    secret: bytes | None = field(default=None, repr=False)
+    """What a backup's keys are encrypted with; None for a node's folders."""
+
+    def __iter__(self) -> Iterator[Path]:
+        return iter((self.content, self.keys))
+
+    @property
+    def has_items(self) -> bool:
+        """Whether there is the key of any value, file or segment."""
+        return any(name.suffix == ".key" for name in _files(self.keys))
 
     @property
     def restored(self) -> Path:
@@ -44,6 +64,23 @@ class Folders(NamedTuple):
         """Returns the key's file for the relative path of an item."""
         return self.keys / item.with_suffix(".key")
 
+    def read_key(self, item: Path) -> bytes | None:
+        """Returns an item's plain key file, unless it is absent, damaged or being overwritten."""
+        path = self.key_of(item)
+        raw = _read(path)
+        if raw is not None and self.secret is not None and raw.startswith(_ENCRYPTED):
+            try:
+                return SecretBox(self.secret).decrypt(raw.removeprefix(_ENCRYPTED))
+            except CryptoError:
+                return None
+        return raw if read_record(path) else None
+
+    def stored_form(self, key: bytes) -> bytes:
+        """Returns a plain key file as these folders store it."""
+        if self.secret is None:
+            return key
+        return _ENCRYPTED + SecretBox(self.secret).encrypt(key)
+
 
 def back_up(store: Folders, backup: Folders) -> int:
     """Makes a backup agree with a store; returns its number of items.
@@ -53,6 +90,7 @@ def back_up(store: Folders, backup: Folders) -> int:
         OSError: a disk refused.
     """
     _pair(store, backup)
+    _encrypt_plain_keys(backup)
     for _ in range(_PASSES_MAX):
         has_missed = False
         for name in _files(store.content):
@@ -66,6 +104,22 @@ def back_up(store: Folders, backup: Folders) -> int:
         if not _drop_destroyed(store, backup) and not has_missed:
             break
     return sum(1 for _ in _files(backup.keys))
+
+
+def _encrypt_plain_keys(backup: Folders) -> None:
+    """Encrypts the keys that release 1.2.0 saved, also those of items that the store has lost."""
+    for name in _files(backup.keys):
+        path = backup.keys / name
+        if read_record(path):
+            with path.open("r+b") as plain:
+                durable.replace(path, backup.stored_form(plain.read()), private=True)
+                if os.fstat(plain.fileno()).st_nlink == 0:  # or an earlier copy needs it
+                    _overwrite(plain)
+
+
+def unreadable_keys(backup: Folders) -> int:
+    """Returns the number of a backup's keys that are damaged, or encrypted with another secret."""
+    return sum(backup.read_key(name) is None for name in _files(backup.keys))
 
 
 def lost_items(store: Folders, backup: Folders) -> set[Path]:
@@ -102,8 +156,8 @@ def restore(backup: Folders, store: Folders) -> int:
         if name.suffix != ".item":
             if not has_bytes or (name.name == _ENTRIES and _is_shorter(store, backup, name)):
                 _copy_file(backup.content / name, store.content / name)
-        elif key := _read_key(backup.key_of(name)):
-            own_key = _read_key(store.key_of(name))
+        elif key := backup.read_key(name):
+            own_key = store.read_key(name)
             if has_bytes and own_key == key:  # bytes that differ under one key are damaged
                 if not filecmp.cmp(backup.content / name, store.content / name, shallow=False):
                     _copy_file(backup.content / name, store.content / name)
@@ -146,21 +200,21 @@ def _copy(source: Folders, target: Folders, name: Path) -> bool:
         if not is_current:
             _copy_file(source.content / name, target.content / name)
         return not is_current
-    key, copied_key = _read_key(source.key_of(name)), target.key_of(name)
+    key, copied_key = source.read_key(name), target.key_of(name)
     if key is None:
         return False
-    if key == _read_key(copied_key):
+    if key == target.read_key(name):
         # Under one key, a file changes only by a repair or by damage. A shorter one is damaged.
         if is_current or _is_shorter(source, target, name):
             return False
     else:
         _destroy_key(copied_key)
     _copy_file(source.content / name, target.content / name)
-    if key != _read_key(source.key_of(name)):
+    if key != source.read_key(name):
         raise FileNotFoundError(name)
     if not paths.exists(copied_key):
         make_folder(copied_key.parent)
-        durable.create(copied_key, key, 0o600)
+        durable.create(copied_key, target.stored_form(key), 0o600)
     return True
 
 
@@ -190,13 +244,17 @@ def _drop_destroyed(store: Folders, backup: Folders) -> bool:
 def _destroy_key(path: Path) -> None:
     with suppress(FileNotFoundError):
         with path.open("r+b") as file:
-            about = os.fstat(file.fileno())
-            if about.st_nlink == 1:  # or it also belongs to an earlier copy of the backup
-                file.write(bytes(about.st_size))
-                file.flush()
-                platform.sync(file.fileno())
+            if os.fstat(file.fileno()).st_nlink == 1:  # or an earlier copy needs it
+                _overwrite(file)
         path.unlink()
         durable.sync_directory(path.parent)
+
+
+def _overwrite(file: BinaryIO) -> None:
+    file.seek(0)
+    file.write(bytes(os.fstat(file.fileno()).st_size))
+    file.flush()
+    platform.sync(file.fileno())
 
 
 def _copy_file(source: Path, target: Path) -> None:
@@ -225,12 +283,6 @@ def _files(root: Path, below: Path = Path()) -> Iterator[Path]:
                 yield from _files(root, below / entry.name)
             elif entry.is_file(follow_symlinks=False):
                 yield below / entry.name
-
-
-def _read_key(path: Path) -> bytes | None:
-    """Returns a key's file, unless it is absent, damaged or being overwritten."""
-    raw = _read(path)
-    return raw if read_record(path) else None
 
 
 def _read(path: Path) -> bytes | None:

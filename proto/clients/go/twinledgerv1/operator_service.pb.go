@@ -612,8 +612,11 @@ type GetStatusResponse struct {
 	PrivateSeries *HeldSeries `protobuf:"bytes,35,opt,name=private_series,json=privateSeries,proto3" json:"private_series,omitempty"`
 	// The allowance that it applies where the members have voted for none; absent if it has none.
 	DefaultAllowance *DefaultAllowance `protobuf:"bytes,36,opt,name=default_allowance,json=defaultAllowance,proto3" json:"default_allowance,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Whether it has private values, files or segments on its disk, which Backup does not send.
+	// Absent if it cannot tell, and before release 2.0.0.
+	HoldsContent  *bool `protobuf:"varint,37,opt,name=holds_content,json=holdsContent,proto3,oneof" json:"holds_content,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -896,6 +899,13 @@ func (x *GetStatusResponse) GetDefaultAllowance() *DefaultAllowance {
 		return x.DefaultAllowance
 	}
 	return nil
+}
+
+func (x *GetStatusResponse) GetHoldsContent() bool {
+	if x != nil && x.HoldsContent != nil {
+		return *x.HoldsContent
+	}
+	return false
 }
 
 // A node's own daily allowance for each member, and its counts since it started.
@@ -1585,7 +1595,7 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12$\n" +
 	"\x0evalid_until_us\x18\x02 \x01(\x03R\fvalidUntilUs\x12\x1b\n" +
 	"\tdays_left\x18\x03 \x01(\x05R\bdaysLeft\"\x12\n" +
-	"\x10GetStatusRequest\"\xc5\f\n" +
+	"\x10GetStatusRequest\"\x81\r\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x19\n" +
@@ -1624,7 +1634,8 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\x17pending_protocol_height\x18! \x01(\x04H\aR\x15pendingProtocolHeight\x88\x01\x01\x12-\n" +
 	"\x06growth\x18\" \x01(\v2\x15.twinledger.v1.GrowthR\x06growth\x12@\n" +
 	"\x0eprivate_series\x18# \x01(\v2\x19.twinledger.v1.HeldSeriesR\rprivateSeries\x12L\n" +
-	"\x11default_allowance\x18$ \x01(\v2\x1f.twinledger.v1.DefaultAllowanceR\x10defaultAllowanceB\x13\n" +
+	"\x11default_allowance\x18$ \x01(\v2\x1f.twinledger.v1.DefaultAllowanceR\x10defaultAllowance\x12(\n" +
+	"\rholds_content\x18% \x01(\bH\bR\fholdsContent\x88\x01\x01B\x13\n" +
 	"\x11_certified_heightB\x10\n" +
 	"\x0e_signed_heightB\b\n" +
 	"\x06_readyB\x12\n" +
@@ -1632,7 +1643,8 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\x17_proposal_expires_at_usB\v\n" +
 	"\t_protocolB\x13\n" +
 	"\x11_pending_protocolB\x1a\n" +
-	"\x18_pending_protocol_height\"a\n" +
+	"\x18_pending_protocol_heightB\x10\n" +
+	"\x0e_holds_content\"a\n" +
 	"\x10DefaultAllowance\x12\x1f\n" +
 	"\vdaily_bytes\x18\x01 \x01(\x04R\n" +
 	"dailyBytes\x12,\n" +

@@ -68,7 +68,7 @@ def test_a_devnets_node_is_backed_up_by_the_admin_of_its_own_member(
 ) -> None:
     callers = []
 
-    def back_up(_name: str, _trusted: Profile, identity: Identity, _out: Path) -> int:
+    def back_up(_name: str, _trusted: Profile, identity: Identity, _out: Path, **_: bool) -> int:
         callers.append(identity.name)
         return 0
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, NODE, TIME_US, Chain
-from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
+from tests.support.cli.running import Run, run
 from tests.support.storage.items import Sample, files_in, flip, sample
 from tests.unit.maintenance.auditing.damage import everything
 from twinledger.client import operations as op
@@ -95,7 +95,7 @@ def test_missing_altered_and_undestroyed_versions_are_each_named(node: Holding) 
 @pytest.mark.slow
 def test_the_command_finds_the_settings_beside_the_folder_but_not_for_a_copy(
     node: Holding,
-    run: Run,  # noqa: F811
+    run: Run,
 ) -> None:
     node.store.destroy(node.second.reference)
     node.store.begin(node.second.reference, node.second.header)
@@ -108,7 +108,20 @@ def test_the_command_finds_the_settings_beside_the_folder_but_not_for_a_copy(
     assert "were not checked" in report.notes[0]
 
 
-def test_a_backup_holds_neither_content_nor_its_keys(node: Holding, tmp_path: Path) -> None:
+def test_a_copied_data_folder_of_a_holder_is_backed_up_only_with_no_content(
+    node: Holding, run: Run, tmp_path: Path
+) -> None:
+    copy = shutil.copytree(node.folder / "data", tmp_path / "elsewhere/data")
+    result = run("node", "backup", copy, tmp_path / "backup")
+    assert result.exit_code != 0
+    assert "BACKUP_LACKS_CONTENT" in result.output
+    assert not (tmp_path / "backup").exists()
+    assert run("node", "backup", copy, tmp_path / "backup", "--no-content").exit_code == 0
+
+
+def test_the_blocks_of_a_backup_hold_neither_content_nor_its_keys(
+    node: Holding, tmp_path: Path
+) -> None:
     write_backup(node.folder / "data", tmp_path / "backup")
     backup = b"".join(path.read_bytes() for path in files_in(tmp_path / "backup"))
     assert node.first.reference.commitment in backup

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from twinledger.storage.content.copying import Folders, back_up, restore
 from twinledger.storage.content.files import ItemFiles, seal_record
 
 ITEM = Path("a/one.item")
+SECRET = bytes(range(32))
 
 
 def put(folders: Folders, name: Path = ITEM) -> None:
@@ -29,8 +31,13 @@ def lose(folders: Folders) -> None:
     (folders.content / ITEM).unlink()
 
 
-def files(folders: Folders) -> dict[Path, bytes]:
-    return {it.relative_to(top): it.read_bytes() for top in folders for it in top.glob("*/[!.]*")}
+def files(folders: Folders) -> dict[Path, bytes | None]:
+    """Returns all files, with the keys decrypted."""
+    names = {it.relative_to(top): it for top in folders for it in top.glob("*/[!.]*")}
+    return {
+        name: folders.read_key(name) if name.suffix == ".key" else path.read_bytes()
+        for name, path in names.items()
+    }
 
 
 @pytest.fixture
@@ -41,8 +48,39 @@ def store(tmp_path: Path) -> Folders:
 
 @pytest.fixture
 def backup(tmp_path: Path, store: Folders) -> Folders:
-    back_up(store, backup := Folders(tmp_path / "b/content", tmp_path / "b/keys"))
+    back_up(store, backup := Folders(tmp_path / "b/content", tmp_path / "b/keys", SECRET))
     return backup
+
+
+def test_a_backup_has_no_key_that_can_be_read_without_its_secret(store, backup):
+    assert store.key_of(ITEM).read_bytes()[-32:] not in backup.key_of(ITEM).read_bytes()
+    assert copying.unreadable_keys(backup) == 0
+    for secret in (None, bytes(32)):
+        assert copying.unreadable_keys(replace(backup, secret=secret)) == 1
+
+
+def test_a_backup_with_plain_keys_is_restored_and_then_encrypted(store, tmp_path: Path):
+    whole = files(store)
+    back_up(store, plain := Folders(tmp_path / "p/content", tmp_path / "p/keys"))
+    assert plain.key_of(ITEM).read_bytes() == store.key_of(ITEM).read_bytes()
+    lose(store)
+    assert restore(plain, store) == 1
+    assert files(store) == whole
+
+    lose(store)  # so the backup's key is the only one
+    with plain.key_of(ITEM).open("rb") as former:
+        back_up(store, encrypted := replace(plain, secret=SECRET))
+        assert not any(former.read())
+    assert plain.read_key(ITEM) is None
+    restore(encrypted, store)
+    assert files(store) == whole
+
+
+def test_encrypting_a_backup_leaves_the_keys_of_its_linked_copy(store, tmp_path: Path):
+    back_up(store, plain := Folders(tmp_path / "p/content", tmp_path / "p/keys"))
+    (linked := tmp_path / "linked.key").hardlink_to(plain.key_of(ITEM))
+    back_up(store, replace(plain, secret=SECRET))
+    assert linked.read_bytes() == store.key_of(ITEM).read_bytes()
 
 
 def test_the_key_of_a_destroyed_item_is_overwritten_in_the_backup(store, backup):
@@ -73,7 +111,7 @@ def test_a_damaged_item_stays_whole_in_the_backup_and_is_restored(store, backup,
 @pytest.mark.parametrize("lost", [0, 1])
 def test_a_lost_folder_does_not_empty_the_backup(store, backup, lost: int):
     whole = files(store)
-    shutil.rmtree(store[lost])
+    shutil.rmtree([*store][lost])
     with pytest.raises(LedgerError, match="BACKUP_INVALID"):
         back_up(store, backup)
     restore(backup, store)

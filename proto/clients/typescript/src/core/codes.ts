@@ -261,6 +261,7 @@ export type Code =
   | "IDENTITY_NEEDED"
   | "SNAPSHOT_INVALID"
   | "BACKUP_INVALID"
+  | "BACKUP_LACKS_CONTENT"
   | "SNAPSHOT_GONE"
   | "FORMAT_UNKNOWN"
   | "CONFIG_INVALID"
@@ -673,6 +674,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   IDENTITY_NEEDED: {"sentence": "Revoking the identity could freeze what a sign-off guards", "nextStep": "Nothing was sent. Lift or change that sign-off first, while the identity can still sign. If its key is lost or stolen, rotate the key instead. To revoke it all the same, add --force (force=True)."},
   SNAPSHOT_INVALID: {"sentence": "The snapshot (a saved copy of the ledger's data) is damaged or does not match its description", "nextStep": "Nothing of it was installed. Take it from another node or another backup."},
   BACKUP_INVALID: {"sentence": "The backup is damaged or not the one it should be", "nextStep": "Nothing was restored. Take another backup, or let the node join again."},
+  BACKUP_LACKS_CONTENT: {"sentence": "The backup would lack the node's private values, files and series", "nextStep": "Nothing was saved. Run the command on the node's machine with --content NODE_TOML, or leave them out with --no-content."},
   SNAPSHOT_GONE: {"sentence": "This node no longer has that snapshot (a saved copy of the ledger's data)", "nextStep": "Ask it for its newest one; a node that catches up does so by itself."},
   FORMAT_UNKNOWN: {"sentence": "The data was written in a format this version does not know", "nextStep": "Start the version that wrote it, or a newer one. Data from before release 1.0 cannot be used: found the ledger again, or make a new devnet in another folder. From a data folder of format 1, scripts/export_format_1.py writes an archive that the new ledger can import."},
   CONFIG_INVALID: {"sentence": "A file, folder or setting cannot be used", "nextStep": "Check the one that the message names, correct it, and try again."},
