@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -50,7 +51,7 @@ def test_each_way_of_writing_satisfies_a_sign_off_with_a_second_key(
     json_of(run, "access", "grant", "pump-7", "member:maintenance", "write")
     parties = ("member:utility", "member:maintenance")
     json_of(run, "access", "sign-off", "pump-7", 2, *parties, "--for", "write")
-    Path("a.csv").write_text("2020-01-01 00:00:00,1\n2020-01-01 00:00:01,2\n")
+    Path("a.csv").write_text("2020-01-01 00:00:00Z,1\n2020-01-01 00:00:01Z,2\n")
     one = write_lines("one.jsonl", {"operation": "update", "twin": "pump-7", "set": {"flow": 1}})
     for words in (
         "twin set pump-7 --desired limit=9",
@@ -165,7 +166,7 @@ def test_a_program_with_the_former_names_of_the_sdk_runs(devnet: Path) -> None:
         assert raised.value.code is former.Code.RULE_NOT_FOUND
 
 
-def test_codes_stay_texts_by_the_model_or_an_option_and_else_get_a_warning(run: Run) -> None:
+def test_codes_stay_texts_by_the_model_or_an_option_and_else_are_refused(run: Run) -> None:
     contents = [{"@type": "Telemetry", "name": "code", "schema": "string"}]
     model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:utility:Drive;1", "contents": contents}
     Path("drive.json").write_text(json.dumps(model | {"@type": "Interface"}))
@@ -174,12 +175,13 @@ def test_codes_stay_texts_by_the_model_or_an_option_and_else_get_a_warning(run: 
     for twin, model_id, options, expected in (
         ("drive-1", "dtmi:utility:Drive;1", (), ["0071", "4E21", "0072"]),
         ("drive-2", "", ("--text",), ["0071", "4E21", "0072"]),
-        ("drive-3", "", (), [71, 4e21, 72]),
+        ("drive-3", "", ("--number",), [71, 4e21, 72]),
     ):
         json_of(run, "twin", "create", twin, "--model", model_id)
         for source in (("--csv", "codes.csv"), ("0072",)):
-            answer = json_of(run, "twin", "record", twin, "code", *source, *options)
-            assert ("was read as the number 7" in str(answer)) == (twin == "drive-3")
+            if options:
+                assert "NUMBER_AMBIGUOUS" in run("twin", "record", twin, "code", *source).stderr
+            json_of(run, "twin", "record", twin, "code", *source, *options)
         assert json_of(run, "twin", "samples", twin, "code")["values"] == expected
 
 
@@ -202,20 +204,50 @@ def test_lines_change_the_fields_of_an_object_that_is_stored_whole(run: Run) -> 
     assert "line 2: the time of observation" in run("tx", "submit", ahead).stderr
 
 
-def test_commands_warn_of_lost_digits_and_of_late_and_repeated_values(run: Run) -> None:
+def test_commands_warn_of_late_and_repeated_values(run: Run) -> None:
     Path("a.csv").write_text("2020-01-01T00:00Z,1.10\n")
     Path("b.csv").write_text("2020-01-01T00:00Z,2\n")
-    Path("c.jsonl").write_text('{"operation": "update", "twin": "drive", "set": {"v": 1.10}}')
+    json_of(run, "twin", "create", "drive", "firmware=1")
+    json_of(run, "twin", "record", "drive", "code", "--csv", "a.csv")
     for words, text in {
-        "twin create drive firmware=1.10": "'1.10' was read as the number 1.1",
-        "tx submit c.jsonl": "'1.10' was read",
-        "twin record drive code --csv a.csv": "'1.10' was read",
         "twin record drive code --csv b.csv --dry-run": "already has a sample",
         "twin set drive firmware=2 --observed-at now-1h": "in place of a newer value",
         "twin samples drive cdoe": "has no series cdoe; it has code",
     }.items():
         (warning,) = json.loads(run(*words.split(), "--json").stdout)["warnings"]
         assert text in warning
+
+
+def test_a_value_in_doubt_is_refused_with_the_spellings_that_settle_it(run: Run) -> None:
+    done = run("twin", "create", "pump-2", "firmware=1.10")
+    assert """write 1.1 for a number, or '"1.10"'""" in " ".join(done.stderr.split())
+    json_of(run, "twin", "create", "pump-2", 'firmware="1.10"')
+    assert "--allow-implausible" in run("twin", "set", "pump-2", "lat=151").stderr
+    json_of(run, "twin", "set", "pump-2", "lat=151", "--allow-implausible")
+    assert json_of(run, "twin", "get", "pump-2")["reported"] == {"firmware": "1.10", "lat": 151}
+
+
+def test_local_times_are_refused_until_the_profile_has_a_zone(run: Run, devnet: Path) -> None:
+    layout = Layout.load(devnet)
+    key = layout.key_file("utility/admin")
+    replace(layout.profile, key=key, zone="Europe/Berlin").save("berlin.toml")
+    Path("log.csv").write_text("time,heat\n2026-03-02 09:00,4.0\n")
+    Path("july.csv").write_text("time,heat\n2026-07-02 09:00,5.0\n")
+    json_of(run, "twin", "create", "logger")
+    for words in (
+        "twin record logger heat --csv log.csv",
+        "import july.csv --twin logger --yes",
+        "twin set logger door=open --observed-at 2026-03-02T09:00",
+    ):
+        done = run(*words.split())
+        assert (done.exit_code != 0, "zone" in done.output) == (True, True), words
+        json_of(run, *words.split(), "--profile", "berlin.toml")
+    day = "--from", "2026-03-02", "--to", "2026-03-02T10:00", "--profile", "berlin.toml"
+    assert json_of(run, "twin", "samples", "logger", "heat", *day)["values"] == [4.0]
+    printed = run("twin", "samples", "logger", "heat").stdout.split()
+    assert printed[1:] == ["2026-03-02T08:00:00Z,4.0", "2026-07-02T07:00:00Z,5.0"]
+    (door,) = json_of(run, "twin", "get", "logger")["properties"]
+    assert door["origin"]["observed_at_us"] == 1_772_438_400_000_000
 
 
 def test_a_retired_twin_is_marked_where_another_leads_to_it(run: Run) -> None:

@@ -28,6 +28,7 @@ from twinledger.client import (
     Role,
     Timestamp,
     Twin,
+    allow_implausible,
     connect,
     proofs,
 )
@@ -92,7 +93,8 @@ class World:
             hiding("some", "reported/secret"),
             hiding("former", ""),
         ):
-            await ledger.submit(operation, certified=True)
+            with allow_implausible():  # small times are easy to compare
+                await ledger.submit(operation, certified=True)
             self.states.append(await ledger.twins.get(PUMP))
         await ledger.submit(op.create_twin("young"), certified=True)
         self.times = {

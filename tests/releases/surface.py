@@ -18,7 +18,6 @@ so no later release may add one. Any other word is an offer, and no later releas
 """
 
 import asyncio
-import dataclasses
 import enum
 import inspect
 import os
@@ -218,13 +217,13 @@ def _settings() -> Entries:
     from twinledger.connectors.kafka import settings as kafka
     from twinledger.connectors.mqtt import settings as mqtt
     from twinledger.connectors.opcua import settings as opcua
-    from twinledger.exchange.tables.mapping import TableMapping
+    from twinledger.exchange.tables.mapping import TABLE_OPTIONS
     from twinledger.node.configuration import Configuration
     from twinledger.portal.public.settings import PublicSettings
     from twinledger.portal.web.sso import configuration as sso
     from twinledger.portal.webhooks.settings import Entry
 
-    yield "settings mapping", [each.name for each in dataclasses.fields(TableMapping)]
+    yield "settings mapping", sorted(TABLE_OPTIONS)
     of_mirrors = {"public": PublicSettings, "sso": sso.Configuration, "webhook": Entry}
     of_connectors = {"kafka": kafka.Settings, "mqtt": mqtt.Settings, "opcua": opcua.Settings}
     for file, model in {"node": Configuration, **of_connectors, **of_mirrors}.items():

@@ -217,7 +217,8 @@ def _with_samples(
 ) -> Proven:
     """Checks a file of samples, and returns the result with that fact added."""
     series = path_name(totals_of(proven.claim.facts).get("series", ""))
-    source = SampleSource(file.path, file.raw, mapping, series, as_text)
+    # This is no guess: in any other zone than the right one, the file disagrees with the proof.
+    source = SampleSource(file.path, file.raw, mapping, series, as_text, default_zone="UTC")
     samples, (outside, sorted_hours, repeats) = _agreeing(proven, source, drops_repeats)
     options = mapping.given() | ({"text": True} if as_text else {})
     remarks = list(_remarks(samples, options, sorted_hours, repeats))

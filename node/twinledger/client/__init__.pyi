@@ -103,6 +103,7 @@ from twinledger.client.records.twins import TwinSummary as TwinSummary
 from twinledger.client.records.twins import TwinUpdate as TwinUpdate
 from twinledger.client.rules import AddedRule as AddedRule
 from twinledger.client.samples import Samples as Samples
+from twinledger.client.sending.consent import allow_implausible as allow_implausible
 from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
 from twinledger.client.wire import PropertyValue as PropertyValue

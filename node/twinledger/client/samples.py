@@ -58,7 +58,7 @@ class Samples:
     ) -> None:
         """Copies and checks two columns: lists, or arrays of NumPy or pandas.
 
-        A time is a datetime with a zone, microseconds since 1970, or NumPy's datetime64 in UTC.
+        A time is a datetime with a zone, or microseconds since 1970.
 
         Raises:
             LedgerError: the columns differ in length, or as `sample_of`, with the sample's index.
@@ -144,11 +144,10 @@ def _column(items: Any) -> list[Any]:
 def _time_column(times: Any) -> list[Any]:
     if getattr(getattr(times, "dtype", None), "kind", "") != "M":
         return _column(times)
-    if hasattr(times, "values"):  # of pandas, which has zones; NumPy has none
-        if getattr(times.dtype, "tz", None) is None:
-            raise LedgerError(Code.BAD_VALUE, "the times have no zone; give them one: tz_localize")
-        times = times.values
-    return _column(times.astype("datetime64[us]").astype("int64"))
+    if getattr(times.dtype, "tz", None) is None:  # NumPy never has one
+        detail = "the times have no zone; give them one: pandas.DatetimeIndex(times).tz_localize"
+        raise LedgerError(Code.BAD_VALUE, detail)
+    return _column(times.values.astype("datetime64[us]").astype("int64"))
 
 
 def _plain_times(times: list[Any]) -> bool:

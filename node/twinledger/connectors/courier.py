@@ -22,7 +22,9 @@ from twinledger.client.internal.writing import (
     Load,
     Room,
     Run,
+    check_clock,
     check_not_ahead,
+    check_values,
     checked_samples,
     is_violation,
     packed,
@@ -36,7 +38,7 @@ from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
 from twinledger.connectors.turns import Group, Turns, by_subject
 from twinledger.inputs.fitting import Slot
-from twinledger.inputs.positions import check_positions
+from twinledger.inputs.positions import degrees_of, may_hold_position
 from twinledger.ledger.canonical import Timestamp, decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
@@ -230,17 +232,17 @@ class RowCourier(Courier):
     async def _fit_subject(
         self, rows: list[Row], by_id: dict[int, Row], *, is_untyped: bool
     ) -> None:
-        model, failed, reason = None, [], None
+        failed, reason = [], None
         try:
             model = await model_to_fit(self._writer.planner.models, rows)
         except LedgerError as error:
             if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
                 raise
             failed, reason = [row for row in rows if row.unit], error
-        if model:
+        else:
             for row in rows:
                 try:
-                    by_id[row.id] = fitted(row, model, self._log_once, is_untyped=is_untyped)
+                    by_id[row.id] = fitted(row, model, is_untyped=is_untyped)
                 except LedgerError as error:
                     failed.append(row)
                     reason = error
@@ -266,9 +268,10 @@ class RowCourier(Courier):
 
 def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
     """Raises what the ledger or the SDK's guards would, as far as that needs no state."""
-    if b"coordinates" in row.value:
-        check_positions(decode(row.value))
+    if degrees_of(row.name) or may_hold_position(row.value):
+        check_values({row.name: decode(row.value)})
     if row.kind != Kind.ANSWER:
+        check_clock(row.name, row.time_us)
         check_not_ahead(row.name, row.time_us, now_us)
     if row.kind != Kind.SAMPLE:
         if Room.of(limits).share(Cost.of(row.operation(), limits)) > 1:

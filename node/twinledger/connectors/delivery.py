@@ -51,9 +51,10 @@ class Delivery(RowCourier):
         is_untyped: Callable[[Row], bool],
         copies: int,
         telling_marks: TellingMarks,
+        restated: Callable[[Row], Row],
     ) -> None:
         super().__init__(problems, one_by_one, is_untyped)
-        self._store = store
+        self._store, self._restated = store, restated
         self._copies, self._telling_marks = copies, telling_marks
         self._private: tuple[Ledger, PrivateRows] | None = None
         self._on_disk = on_disk
@@ -91,6 +92,7 @@ class Delivery(RowCourier):
         needs = await self._needs.read(self._writer) if self._backlog.may_exist else Needs()
         rows, is_backlog = await self._on_disk(self._backlog.next_rows, due_id, needs)
         self._is_backlog = is_backlog
+        rows = [self._restated(row) if row.unit else row for row in rows]
         if rows:
             # Else a twin or a right from just before the reading would count as missing.
             await ledger.linearize()

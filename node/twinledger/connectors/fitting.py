@@ -4,18 +4,18 @@ All other fitting, and the refusal of a value that fits in no form, is left to t
 """
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from twinledger.client import Ledger
 from twinledger.client.internal.writing import TwinModels, planner_of
-from twinledger.connectors.readings import Kind, Row
+from twinledger.connectors.readings import NUMBER_OR_TEXT, Kind, Row
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import unit_under
 from twinledger.inputs.units import converted
 from twinledger.inputs.values import is_json
 from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
 _REMEMBER_SECONDS: Final = 300.0
 SLOTS: Final[dict[str, Slot]] = {Kind.SAMPLE: Slot.SERIES, Kind.PROPERTY: Slot.REPORTED}
@@ -35,17 +35,22 @@ async def model_to_fit(models: TwinModels, rows: Sequence[Row]) -> ResolvedModel
     return await models.of_twin(first.twin, age_seconds=_REMEMBER_SECONDS)
 
 
-def fitted(row: Row, model: ResolvedModel, log: Callable[[str], None], *, is_untyped: bool) -> Row:
-    """Returns a row with its value in the model's unit and kind, or raises UNIT_MISMATCH.
+def fitted(row: Row, model: ResolvedModel | None, *, is_untyped: bool) -> Row:
+    """Returns a row with its value in the model's unit and kind.
 
-    Nobody can be asked about a doubtful temperature, and released connectors convert it.
+    Raises:
+        LedgerError: UNIT_MISMATCH, or NUMBER_AMBIGUOUS for a value that only a model can decide.
     """
-
-    def doubt(reason: str) -> None:
-        log(f"{row.name} is converted as a temperature, but {reason}")
-
-    slot, unit = SLOTS[row.kind], unit_under(row.name, row.unit)
-    value = converted(decode(row.value), unit, model.unit_of(slot, row.name), doubt)
+    if model is None:
+        if row.unit == NUMBER_OR_TEXT:
+            raise LedgerError(Code.NUMBER_AMBIGUOUS)
+        return row
+    slot, value = SLOTS[row.kind], decode(row.value)
+    if row.unit == NUMBER_OR_TEXT:
+        with suppress_codes(Code.MODEL_VIOLATION):
+            value = model.fit(slot, row.name, value, text=str(value))
+        return row._replace(value=encode(value))
+    value = converted(value, unit_under(row.name, row.unit), model.unit_of(slot, row.name))
     if is_untyped:
         if isinstance(value, str):
             text = "" if is_json(value) else value  # "5" must have stood in quotes

@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple, Self
 from twinledger.client import Identity, Ledger, Profile, PropertyValue, Value, connect
 from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
 from twinledger.client.internal.writing import (
+    Consent,
     Keep,
     Privacy,
     consenting,
@@ -97,6 +98,7 @@ class Outbox:
         keep: Keep | None = None,
         copies: int = 0,
         ignore_rules: bool = False,
+        allow_implausible: bool = False,
         on_problem: Callable[[Problem], object] = log_problem,
         reread: Callable[[Unusable], Iterable[Reading | Unusable]] = _unchanged,
     ) -> None:
@@ -121,6 +123,7 @@ class Outbox:
             keep: As in `Twins.record`.
             copies: As in `Twins.record`.
             ignore_rules: As in `Twins.record`.
+            allow_implausible: Record times in 1970, and latitudes and longitudes out of range.
             on_problem: Called when a problem begins and when it ends. By default it is logged.
             reread: Called at a retry for each unusable message. It returns the readings that the
                 message has yet to give, and an `Unusable` if the message must stay. It may raise
@@ -129,11 +132,14 @@ class Outbox:
         _check_limits(min(max_bytes, max_rejected_bytes), max_age_seconds, copies)
         self._max_rejected_bytes, self._reread = max_rejected_bytes, reread
         self._privacy = privacy if (privacy := Privacy.of(readers, keep)).is_asked else None
-        self._copies, self._ignores_rules = copies, ignore_rules
+        self._copies = copies
+        self._consent = Consent(
+            public, ignore_rules=ignore_rules, allow_implausible=allow_implausible
+        )
         self.problems: Problems = Problems(on_problem)
         self._path, self._profile, self._identity = Path(path), profile, identity
         self._addresses, self._one_by_one, self._inherit_from = addresses, one_by_one, inherit_from
-        self._max_bytes, self._max_age_seconds, self._is_public = max_bytes, max_age_seconds, public
+        self._max_bytes, self._max_age_seconds = max_bytes, max_age_seconds
         self._puts = deque[_Put]()
         self._due_at = 0.0
         """When all stored rows become due, by the monotonic clock."""
@@ -150,6 +156,10 @@ class Outbox:
     def _is_untyped(self, _row: Row, /) -> bool:
         """Returns whether the values of a row's subject were read from text that states no type."""
         return False
+
+    def _restated(self, row: Row, /) -> Row:
+        """Returns a row with a unit, together with what its source has since said about it."""
+        return row
 
     def _telling_marks(self, _gone: Mapping[Series, Iterable[range]], /) -> Mapping[str, bytes]:
         """Returns the marks that an erasure deletes, since they could tell a reading's value."""
@@ -199,9 +209,10 @@ class Outbox:
                 self._is_untyped,
                 self._copies,
                 self._telling_marks,
+                self._restated,
             )
             self._stopped = None
-            with consenting(self._is_public, ignore_rules=self._ignores_rules):
+            with consenting(*self._consent):
                 tasks = [asyncio.create_task(it()) for it in (self._write, self._send, self._note)]
             for task in tasks:
                 task.add_done_callback(self._stop)
@@ -301,7 +312,7 @@ class Outbox:
             items = self._items_of(self._reread(message))
         except LedgerError as error:
             return Items(unusable=[replace(message, error=error)])
-        if message.public is None or self._is_public:
+        if message.public is None or self._consent.public:
             return items
         for row, privacy in zip(items.rows, items.readers, strict=True):
             if privacy is None and path_name(row.name) not in message.public:

@@ -19,6 +19,8 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.untrusted import excerpt
 
 VALUE_BYTES_MAX: Final = 65_536
+NUMBER_OR_TEXT: Final = "number or text"
+"""Stands for the unit of a payload such as 0071, which waits as a text until a model decides."""
 _UNIT_LENGTH_MAX: Final = 40
 _ROW_BYTES: Final = 40
 """About what a row takes in the file besides its names and its value."""

@@ -1,13 +1,15 @@
-"""Finds typed values that lose digits when they are read as numbers, such as 1.10 and 0071."""
+"""Finds the untyped texts that may be a number or a text, such as 0071, 1.10 and 12,5.
 
-import json
+Only a model, or another spelling, can settle them.
+"""
+
 import re
-from collections.abc import Iterable
+from collections.abc import Sequence
 from decimal import Decimal
 from typing import Final
 
-from twinledger.inputs.findings import Finding
-from twinledger.inputs.numbers import LOGGER, read_number
+from twinledger.inputs.numbers import DOUBLES, LOGGER, read_number
+from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import shortened
 
@@ -17,51 +19,67 @@ def _codes(*others: str) -> re.Pattern[str]:
     return lazy_pattern("|".join((r"0\d+|\d+[Ee]\d+", *others)), re.ASCII)
 
 
-ARGUMENT_CODE: Final = _codes(r"0\d+\.\d+")
-PAYLOAD_CODE: Final = _codes(r"\d+(_\d+)+")
+_CODE: Final = _codes(r"\d+(_\d+)+")
 SAMPLE_CODE: Final = _codes(r"\d{16,}")
 REGISTER_CODE: Final = _codes(r"0\d[\d.]*", r"\d{12,}", r"\+[\d ]+")
 VERSION: Final = lazy_pattern(r"\d+\.\d+0", re.ASCII)
 """Such as 1.10. Among measurements, that is only padding."""
+PADDED: Final = lazy_pattern(r"0\d\d?|0+")
+"""Loggers pad short numbers, such as a direction of 045."""
+CELLS_MIN: Final = 4
+"""Fewer cells do not show what a column holds."""
+_OTHER_VERSION: Final = lazy_pattern(r"0\d+\.\d+|\d+\.(?!00$)\d+0", re.ASCII)
+"""As numbers, 1.10 and 01.5 are other versions. 20.00 stays what it is."""
 _LONG: Final = lazy_pattern(r"[+-]?(?=\d*[.eE])(?=[\d.]{16})\d*\.?\d*([eE][+-]?\d{1,4})?", re.ASCII)
-_ANY_OF_THESE: Final = lazy_pattern(r"\.\d+0\b|\d[Ee]\d|\.\d{8}|\d{8}\.", re.ASCII)
+_NOT_JSON: Final = lazy_pattern(r"[+-]?[\d.,]*,[\d.]+|-?\.\d+|\+\d*\.\d+|\+\d{1,6}", re.ASCII)
+"""12,5 and .5 and +5. With more digits, a plus begins a telephone number."""
 
 
-def doubtful_numerals(text: str) -> list[str]:
-    """Returns the numbers in JSON that lose digits, as they are written; none if it is no JSON."""
-    numerals: list[str] = []
-    if _ANY_OF_THESE.search(text):  # most texts need no second parsing
-        try:
-            json.loads(text, parse_int=str, parse_float=numerals.append)
-        except ValueError, RecursionError:
-            return []
-    return [each for each in numerals if loses_digits(each)]
+def is_in_doubt(text: str, value: object, *, is_measured: bool) -> bool:
+    """Returns whether a text may mean something else than the value that it was read as.
 
-
-def numerals_in(text: str, value: object) -> list[str]:
-    """Returns a text that was read as a number, or the doubtful numbers in its list or map."""
-    if isinstance(value, list | dict):
-        return doubtful_numerals(text)
-    return [text] if type(value) in (int, float) else []
-
-
-def loses_digits(numeral: str, *, is_quantity: bool = False) -> bool:
-    """Returns whether a number differs from what was written. Zeros that pad a quantity do not."""
-    if ARGUMENT_CODE.fullmatch(numeral) or (not is_quantity and VERSION.fullmatch(numeral)):
+    A number that `is_measured`, as a sample is, may be padded, or longer than a double.
+    """
+    if isinstance(value, str):
+        return value == text and bool(_NOT_JSON.fullmatch(text) and numeral_of(text))
+    if type(value) not in (int, float):
+        return False
+    if _CODE.fullmatch(text):
         return True
-    return bool(_LONG.fullmatch(numeral)) and not fits_double(Decimal(numeral))
+    if is_measured:
+        return False
+    is_too_long = bool(_LONG.fullmatch(text)) and not fits_double(Decimal(text))
+    return is_too_long or bool(_OTHER_VERSION.fullmatch(text))
 
 
-def digit_warnings(
-    numerals: Iterable[str], advice: str, *, is_quantity: bool = False
-) -> list[Finding]:
-    """Returns a warning for the first numeral that loses digits, if there is one."""
-    for each in numerals:
-        if loses_digits(each, is_quantity=is_quantity):
-            number = read_number(each, LOGGER)
-            text = f"{shortened(each, 60, '...')!r} was read as the number {number!r}. {advice}"
-            return [Finding("DIGITS_LOST", text)]
-    return []
+def may_be_padding(numerals: Sequence[str]) -> bool:
+    """Returns whether the zeros with which some numbers of a column begin are a logger's."""
+    if any("." in each or "," in each for each in numerals):
+        return True
+    codes = filter(_CODE.fullmatch, numerals)
+    return len(numerals) >= CELLS_MIN and all(map(PADDED.fullmatch, codes))
+
+
+def number_in(text: str) -> int | float | None:
+    """Returns the number in a text that must be one, as in 0071 or 12,5; None for 1,234."""
+    numbers = _numbers(text)
+    return numbers[0] if len(numbers) == 1 else None
+
+
+def question(text: str, as_text: str) -> str:
+    """Returns the words that refuse a text which `is_in_doubt`. `as_text` says how it stays one."""
+    numbers = " or ".join(map(repr, _numbers(text)))
+    written = shortened(text, 60, "...")
+    return f"{written} may be a number or a text: write {numbers} for a number, or {as_text}"
+
+
+def _numbers(text: str) -> list[int | float]:
+    for dialect in (LOGGER, DOUBLES):
+        if (number := read_number(text, dialect)) is not None:
+            return [number]
+    if (numeral := numeral_of(text)) is None or numeral.unit:
+        return []
+    return [*dict.fromkeys(map(numeral.value, numeral.marks))]
 
 
 def fits_double(number: Decimal) -> bool:

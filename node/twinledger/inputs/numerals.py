@@ -71,11 +71,18 @@ def numeral_of(text: str, form: re.Pattern[str] = SHORT_UNIT) -> Numeral | None:
     return Numeral(digits, exponent, unit, marks) if marks else None
 
 
-def read_measure(text: str) -> tuple[float, str] | None:
-    """Returns a number that has no mark but a decimal point, and what follows it as its unit."""
+def read_measure(text: str, *, takes_comma: bool = False) -> tuple[float, str] | None:
+    """Returns a number whose decimal mark is not in doubt, and what follows it as its unit."""
     numeral = numeral_of(text, ANY_UNIT)
-    if numeral is None or "." not in numeral.marks or numeral.digits.strip("+-.0123456789"):
+    if numeral is None:
         return None
-    if not math.isfinite(double := float(numeral.digits + numeral.exponent)):
+    if "." in numeral.marks and not numeral.digits.strip("+-.0123456789"):
+        mark = "."
+    elif takes_comma and numeral.marks == "," and "," in numeral.digits:
+        mark = ","
+    else:
         return None
-    return numeral.value(".") if abs(double) <= _WHOLE_MAX else double, numeral.unit
+    plain = numeral.digits.translate(_WITH_POINT[mark])
+    if not math.isfinite(double := float(plain + numeral.exponent)):
+        return None
+    return numeral.value(mark) if abs(double) <= _WHOLE_MAX else double, numeral.unit

@@ -1,13 +1,14 @@
 """Reads times in ISO 8601, as counts since 1970, or relative to a time that the caller gives."""
 
 import math
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Final, NamedTuple
 
 from twinledger.inputs.durations import FROM_NOW, read_duration
 from twinledger.ledger.canonical import EPOCH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.patterns import lazy_pattern
 
 WALL_EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001 - for times as a clock shows them
@@ -15,21 +16,10 @@ MICROSECOND: Final = timedelta(microseconds=1)
 UNITS_NS: Final = {"s": 10**9, "ms": 10**6, "us": 1000, "ns": 1}
 SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
 """The years from 2001 to 2286 in those units; as microseconds, the first months of 1970."""
+UNSET_CLOCK_US: Final = range(-DAY_US, 365 * DAY_US)
+"""The year 1970, in which a clock begins that was never set. In the east it begins before UTC's."""
 _COARSE_FRACTION: Final = lazy_pattern(r"(?<![0-9]{2}:[0-9]{2}:[0-9]{2})(?<![0-9]{6})[.,][0-9]")
 _MILLISECONDS: Final = lazy_pattern(r"\.[0-9]{3}[Z+-]")
-
-
-class Dialect(NamedTuple):
-    """Whether a source must name a time's zone, and how many digits its microseconds must have."""
-
-    needs_zone: bool
-    digits: int | None = None
-
-
-QUERY: Final = Dialect(needs_zone=False)
-ARGUMENT: Final = Dialect(needs_zone=True)
-REST_WRITE: Final = Dialect(needs_zone=True, digits=16)
-"""As microseconds, a date without hyphens such as 20270301080000 would lie in 1970."""
 
 
 class Time(NamedTuple):
@@ -56,17 +46,32 @@ class Time(NamedTuple):
         return (WALL_EPOCH + self.clock_us * MICROSECOND).replace(tzinfo=zone).isoformat()
 
 
-def read_time(text: str, dialect: Dialect, now_us: int) -> int | None:
-    """Returns the microseconds of `now-2h` or of what `parse_time` takes; None for no time."""
+def read_time(text: str, now_us: int) -> int | None:
+    """Returns the microseconds of `now-2h`, of ISO 8601 with a zone, or of a count; else None."""
     if relative := read_duration(text, FROM_NOW):
         return now_us + relative.us
-    if text.removeprefix("-").isdecimal() and dialect.digits not in (None, len(text)):
-        return None
     try:
         time_us, zoneless = parse_time(text)
     except ValueError, OverflowError:
         return None
-    return None if zoneless and dialect.needs_zone else time_us
+    return None if zoneless else time_us
+
+
+def wall_time(text: str) -> date | None:
+    """Returns the date, or the date and time, of a text in ISO 8601 that has no zone; else None."""
+    time = iso_time(text)
+    if time is None or time.tzinfo is not None:
+        return None
+    try:
+        return date.fromisoformat(text)
+    except ValueError:
+        return time
+
+
+def missing_zone(wall: date) -> str:
+    """Returns the words that refuse a time without a zone."""
+    written = wall.isoformat() if isinstance(wall, datetime) else f"{wall}T00:00"
+    return f"{wall.isoformat()} has no zone: write {written}Z for UTC, or an offset such as +01:00"
 
 
 def read_iso(text: str) -> datetime:

@@ -1,7 +1,6 @@
 """Converts numbers between units. A stated unit is converted to its model's, or refused."""
 
 import math
-from collections.abc import Callable
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
@@ -188,12 +187,10 @@ def _doubted_below(unit: str, model_unit: str) -> float:
     return KELVIN_MIN if read_unit(bare) == "kelvin" else -math.inf
 
 
-def converted(
-    value: CanonicalValue, unit: str, model_unit: str, doubt: Callable[[str], None] | None = None
-) -> CanonicalValue:
+def converted(value: CanonicalValue, unit: str, model_unit: str) -> CanonicalValue:
     """Returns a value in the model's unit; unchanged if the source or the model names none.
 
-    A temperature that may be a difference is refused, unless `doubt` takes the reason.
+    A temperature that may be a difference is refused.
 
     Raises:
         LedgerError: UNIT_MISMATCH.
@@ -207,9 +204,7 @@ def converted(
         question = _LABEL_OR_UNIT if Mark.LABEL in stated else _WHICH_TEMPERATURE
         reason = question.format(bare_symbol(stated))
         reason = _title_reason(unit, model_unit) if is_of_title(stated) else reason
-        if doubt is None:
-            raise LedgerError(Code.UNIT_MISMATCH, reason)
-        doubt(reason)
+        raise LedgerError(Code.UNIT_MISMATCH, reason)
     top, bottom = change.ratio(value)
     if abs(top) >= _MAGNITUDE_MAX * bottom:
         raise LedgerError(Code.UNIT_MISMATCH, f"it is too large in {model_unit}")
@@ -224,6 +219,11 @@ def converted_at(path: str, value: CanonicalValue, unit: str, model_unit: str) -
         raise LedgerError(
             error.code, f"{printable(path_name(path), 100)}: {error.detail}"
         ) from None
+
+
+def check_unit(path: str, unit: str, model_unit: str) -> None:
+    """Raises UNIT_MISMATCH if `converted_at` would refuse a unit, whatever its number is."""
+    converted_at(path, KELVIN_MIN, unit, model_unit)
 
 
 def unit_note(unit: str, model_unit: str) -> str:

@@ -116,7 +116,7 @@ def local_microseconds(time: date, zone: tzinfo) -> int:
     if time.tzinfo is not None:
         return microseconds(time)
     before_us, after_us = instants(time, zone)
-    if before_us != after_us and time.time() != datetime.min.time():
+    if before_us != after_us:
         first, second = (time.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
         detail = (
             f"the clocks of {zone_name(zone)} skip or repeat {time.isoformat()}:"

@@ -712,7 +712,7 @@ const (
 	ErrClockWentBack Code = "CLOCK_WENT_BACK"
 	// ErrReadingLate: A reading is set aside, because its property already has a value that was observed later.
 	ErrReadingLate Code = "READING_LATE"
-	// ErrTimeDoubtful: A reading was recorded, though its time is late, repeated or in 1970.
+	// ErrTimeDoubtful: A reading was recorded, though its time is late or repeated.
 	ErrTimeDoubtful Code = "TIME_DOUBTFUL"
 	// ErrUnitMismatch: A value cannot be converted to the unit that is needed.
 	ErrUnitMismatch Code = "UNIT_MISMATCH"
@@ -728,11 +728,11 @@ const (
 	ErrValueNeverSeen Code = "VALUE_NEVER_SEEN"
 	// ErrFilterSilent: No message has ever arrived for this subscription.
 	ErrFilterSilent Code = "FILTER_SILENT"
-	// ErrTimeZoneMissing: A time names no zone, and is recorded as UTC.
+	// ErrTimeZoneMissing: A message is set aside, because its time names no zone.
 	ErrTimeZoneMissing Code = "TIME_ZONE_MISSING"
-	// ErrTimeAmbiguous: A local time falls into a change of the clocks, and may be recorded an hour off.
+	// ErrTimeAmbiguous: A message is set aside, because the clocks skip or repeat its local time.
 	ErrTimeAmbiguous Code = "TIME_AMBIGUOUS"
-	// ErrNumberAmbiguous: A payload looks like a code, and is read as a number.
+	// ErrNumberAmbiguous: A value may be a number or a text, and no model says which.
 	ErrNumberAmbiguous Code = "NUMBER_AMBIGUOUS"
 	// ErrKafkaUnavailable: Kafka cannot be used now.
 	ErrKafkaUnavailable Code = "KAFKA_UNAVAILABLE"
@@ -1172,7 +1172,7 @@ var catalogue = []catalogueEntry{
 	{ErrMessageFlood, "Messages arrive faster than the connector stores them", "Unless it is catching up after an outage, slow the senders down, or divide the topics among several connectors. Messages wait at the broker until its queue is full.", true},
 	{ErrClockWentBack, "The time of the readings has jumped back", "Check the device's clock. Its readings are recorded with the times that it gives them.", false},
 	{ErrReadingLate, "A reading is set aside, because its property already has a value that was observed later", "No retry records it, so discard such readings if they are from a backlog. If it goes on, check the device's clock. To record every value, map it to a series.", false},
-	{ErrTimeDoubtful, "A reading was recorded, though its time is late, repeated or in 1970", "Check the device's clock, and that only one connector sends its readings. Record values that may arrive late as a series.", false},
+	{ErrTimeDoubtful, "A reading was recorded, though its time is late or repeated", "Check the device's clock, and that only one connector sends its readings. Record values that may arrive late as a series.", false},
 	{ErrUnitMismatch, "A value cannot be converted to the unit that is needed", "Write the value in a unit of the model's quantity. For a table, add --unit COL=UNIT. In a question, choose twins or a period with one kind of unit. For a reading, correct the device's unit, or the connector's; if the model is wrong, migrate the twin and retry the rejected readings.", false},
 	{ErrBrokerLimited, "The MQTT broker lacks a feature that publishing relies on", "Turn it on at the broker. To do without it, set broker.retain_available = false or broker.max_qos = 0; a device that is away then misses states or commands.", false},
 	{ErrPublishRefused, "The MQTT broker does not take a state or a command", "Check the broker's log, its limit on the size of messages and its access list, and run the connector with --check. The message is tried again later, and the others go on.", false},
@@ -1180,9 +1180,9 @@ var catalogue = []catalogueEntry{
 	{ErrMessagesDoubled, "While a filter was replaced, equal messages arrived that may be copies of each other", "Those without a time may be recorded twice. Use MQTT 5, which tells copies apart, or have the devices send times.", false},
 	{ErrValueNeverSeen, "Messages arrive, but none has ever had this optional value", "Check the spelling of value_at and each_at. If the device sends the value seldom, this ends with the first one.", false},
 	{ErrFilterSilent, "No message has ever arrived for this subscription", "If devices publish there, check the topic's spelling and the broker's access list: a broker may accept a subscription and withhold its messages.", false},
-	{ErrTimeZoneMissing, "A time names no zone, and is recorded as UTC", "Set the topic's time_zone to that of the device's clock, such as Europe/Berlin or UTC.", false},
-	{ErrTimeAmbiguous, "A local time falls into a change of the clocks, and may be recorded an hour off", "Have the device send UTC, or its offset with each time.", false},
-	{ErrNumberAmbiguous, "A payload looks like a code, and is read as a number", "Set the topic's text = true to keep it as it is written, or numeric = true if it is a number.", false},
+	{ErrTimeZoneMissing, "A message is set aside, because its time names no zone", "Set the topic's time_zone, or the profile's zone, to that of the device's clock, such as Europe/Berlin or UTC. Then restart the connector, and retry what it has set aside.", false},
+	{ErrTimeAmbiguous, "A message is set aside, because the clocks skip or repeat its local time", "Have the device send UTC, or its offset with each time. If you know the offset of such messages, retry them with that as the topic's time_zone, such as +01:00.", false},
+	{ErrNumberAmbiguous, "A value may be a number or a text, and no model says which", "For a connector, set the topic's text = true to keep it as it is written, or numeric = true if it is a number. Then restart the connector, and retry what it has set aside.", false},
 	{ErrKafkaUnavailable, "Kafka cannot be used now", "If this lasts, check the brokers, cluster.brokers, cluster.tls, and whether the brokers need a login. A running connector keeps trying.", true},
 	{ErrKafkaRefused, "Kafka and the connector do not accept each other", "Check the username, the password, the mechanism and the certificates under [cluster], and Kafka's access lists for the topics and the group.", false},
 	{ErrMessagesLost, "There is a gap: Kafka deleted messages before they were recorded", "Have their source send them again, and raise the topic's retention. The connector goes on with the oldest message that is left.", false},

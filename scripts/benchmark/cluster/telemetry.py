@@ -21,10 +21,11 @@ from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from scripts.benchmark.machine import cpu_seconds
 from scripts.benchmark.parts import disk
 from scripts.benchmark.systems import ledger
-from twinledger.cli.shell.sample_files import read_samples
+from twinledger.cli.shell.sample_files import read_source
 from twinledger.client import Ledger, Operation, Samples, operations
 from twinledger.client.delivery.loads import operations_of, pack
 from twinledger.devnet.control import Devnet
+from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.limits import DEFAULT_LIMITS
 
 SENSORS = 10
@@ -166,7 +167,8 @@ def main(seconds: float, file: Path | None) -> None:
         kept, pruned = (bytes_per_sample(sampling, pruned=each) for each in (False, True))
         click.echo(f"| {sampling.description} | {kept:.1f} | {pruned:.1f} |")
     if file is not None:
-        content = read_samples(file)
+        # The zone has no bearing on the size.
+        content = read_source(file, TableMapping(), "", as_text=False, default_zone="UTC").usual()
         flush = {ledger.twin_name(0): {"flow": Samples(content.times_us, content.values)}}
         kept, pruned = (_growth([], [flush], each) for each in (False, True))
         click.echo(f"| {file.name}, imported | {kept:.1f} | {pruned:.1f} |")

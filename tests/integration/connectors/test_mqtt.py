@@ -3,6 +3,7 @@
 import asyncio
 import json
 import random
+import re
 import signal
 import threading
 import time
@@ -10,6 +11,7 @@ import urllib.request
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -199,6 +201,51 @@ def test_unusable_messages_stop_the_connector_and_are_recorded_once_its_settings
         shed.until(lambda: shed.status.recorded == 3)
     ledger.linearize()
     assert [values(ledger, "shed-1", each) for each in ("flow", "level")] == [[1, 2], [7]]
+
+
+def test_what_is_in_doubt_is_set_aside_and_recorded_once_the_settings_say_what_it_is(
+    devnet, broker, ledger, tmp_path
+):
+    profile = replace(devnet.layout.profile, zone="Europe/Berlin")
+
+    def configure(code: str = "", unit: str = "K", outbox: str = "") -> Path:
+        readings = {
+            "code": code,
+            "local": 'value_at = "v"\ntime_at = "t"',
+            "unset": 'value_at = "v"\ntime_at = "t"',
+        }
+        rest = "".join(
+            f'\n[[readings]]\ntopic = "yard/{name}"\ntwin = "yard-1"\nseries = "{name}"\n{keys}'
+            for name, keys in readings.items()
+        )
+        rest += '\n[[readings]]\ntopic = "yard/heat"\ntwin = "yard-2"\nseries = "heat"'
+        config = settings_file(tmp_path, devnet.layout, broker, f'{rest}\nunit = "{unit}"', GATEWAY)
+        text = config.read_text().replace("line-1", "yard")
+        config.write_text(text.replace("[outbox]", f"[outbox]\n{outbox}"))
+        return config
+
+    ledger.twins.create("yard-1")
+    ledger.twins.create("yard-2", model=OVEN["@id"])
+    with Connector(config := configure()) as yard, Device(broker) as device:
+        yard.until_printed("Subscribed")
+        device.publish("yard/code", "0071")
+        device.publish("yard/heat", "9")
+        device.publish("yard/local", '{"v": 1, "t": "2026-03-02T09:00"}')
+        device.publish("yard/unset", '{"v": 1, "t": "1970-01-01T00:02Z"}')
+        yard.until(lambda: (yard.status.rejected, yard.status.unusable) == (3, 1))
+        assert yard.status.recorded == 0
+        yard.kill()
+        configure("text = true", "delta K", "allow_implausible = true")
+        profile.save(tmp_path / "berlin.toml")
+        text = re.sub(r"(?m)^\s*profile = .*", 'profile = "berlin.toml"', config.read_text())
+        config.write_text(text)
+        User().type("connect", "retry", "--config", config)
+        yard.start()
+        yard.until(lambda: yard.status.recorded == 4)
+    ledger.linearize()
+    assert (values(ledger, "yard-1", "code"), values(ledger, "yard-2", "heat")) == (["0071"], [9])
+    times = [ledger.twins.samples("yard-1", each).times_us for each in ("local", "unset")]
+    assert times == [[1_772_438_400_000_000], [120_000_000]]
 
 
 def test_a_state_is_retained_and_has_no_private_value(connector, broker, ledger) -> None:

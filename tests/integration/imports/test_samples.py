@@ -295,9 +295,12 @@ def test_properties_are_converted_and_strings_keep_their_digits(file, ledger, ov
     assert ledger.twins.samples("kiln", "recipe").values == ["7", "1.10"]
 
 
-def test_a_plan_warns_of_samples_in_1970(file, ledger):
-    plan = ledger.imports.plan(file("time,flow", "1970-01-01T00:15:00Z,1"), twin="early")
-    assert [each.code for each in plan.warnings] == ["TIME_DOUBTFUL"]
+def test_samples_in_1970_are_imported_only_if_they_are_meant(file, command, ledger):
+    words = "import", file("time,flow", "1970-01-01T00:15:00Z,1"), "--twin", "early", "--yes"
+    done = command(*words)
+    assert (done.exit_code, "--allow-implausible" in done.output) == (1, True)
+    assert command(*words, "--allow-implausible").exit_code == 0
+    assert ledger.twins.samples("early", "flow").times_us == [900_000_000]
 
 
 def test_a_string_keeps_its_digits_when_its_unit_is_stripped(file, ledger, oven):
@@ -430,10 +433,10 @@ def test_a_unit_in_the_type_of_a_reading_is_not_taken_for_the_models(file, ledge
     assert "°F" in plan.refusals[0].cause
 
 
-def test_a_plan_warns_of_an_unlikely_sample_in_any_hour_and_any_twin(file, ledger):
+def test_a_plan_refuses_an_unlikely_sample_in_any_hour_and_any_twin(file, ledger):
     rows = (f"2025-01-{day:02}T00:00:00Z,{151 if day == 28 else 48}" for day in range(1, 29))
     plan = ledger.imports.plan(file("time,lat", *rows), twin="wandering")
-    assert [each.code for each in plan.warnings] == ["POSITION_DOUBTFUL"]
+    assert [each.code for each in plan.refusals] == [Code.BAD_VALUE]
     rows = (f"{1970 if n == 60 else 2025}-01-02T00:00:00Z,unset-{n},1" for n in range(61))
     plan = ledger.imports.plan(file("time,twin,flow", *rows), twin_column="twin")
-    assert [each.code for each in plan.warnings] == ["TIME_DOUBTFUL"]
+    assert [each.code for each in plan.refusals] == [Code.BAD_SAMPLE_TIME]

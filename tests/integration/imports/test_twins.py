@@ -42,10 +42,10 @@ def test_models_twins_and_relationships_go_in_whatever_the_order_of_files(comman
     assert frame.loc["Kühler-1", "serial"] == "71"
 
 
-def test_an_unlikely_position_is_named_also_far_down_in_a_register(file, ledger):
+def test_an_unlikely_position_is_refused_also_far_down_in_a_register(file, ledger):
     rows = (f"far-{n},{151 if n == 2_000 else 48}" for n in range(2_001))
     plan = ledger.imports.plan(file("Tag,lat", *rows), id="Tag")
-    assert [each.code for each in plan.warnings] == ["POSITION_DOUBTFUL"]
+    assert [each.code for each in plan.refusals] == [Code.BAD_VALUE]
 
 
 def test_a_header_with_a_unit_that_the_model_lacks_gets_advice_and_no_note(file, ledger):

@@ -18,21 +18,26 @@ from tests.integration.inputs.rows import (
 from twinledger.client import Code, Timestamp
 
 MISFIT = Code.MODEL_VIOLATION
+IN_DOUBT = Code.NUMBER_AMBIGUOUS
 
-# An argument that is not JSON is a text, and one that is JSON has the type that it has there.
+# An argument that is not JSON may be meant as a text.
 JSON_OR_TEXT = Dialect(("cli",), "cli.md")
+# A cell or a field has its neighbours or its type to show that it is a number.
+SHOWS_A_NUMBER = Dialect(("import", "forms"), "values.md")
 # A table marks a missing reading by NaN.
 GAPS = Dialect(("import",), "tables.md")
 # A table that has two meanings stops, and names the option that decides.
 ASKS = Dialect(("import",), "tables.md")
-# `twin record` and the connector read a time without a zone as UTC.
-ASSUMES_UTC = Dialect(("cli", "mqtt"), "tables.md, connectors/mqtt.md")
+# The connector has a code of its own for a time without a zone.
+SETS_ASIDE = Dialect(("mqtt",), "connectors/mqtt.md")
 # What cannot be read at all has the code of what carries it.
 IN_A_PAYLOAD = Dialect(("mqtt",), "errors.md")
 IN_A_VALUE = Dialect(("sdk", "forms"), "errors.md")
 # These look up which paths are private, and write to them in private.
 STAYS_PRIVATE = Dialect(("cli", "rest", "forms"), "privacy.md")
 
+UNTYPED = ("cli", "import", "mqtt")
+"""The ways on which nothing but its spelling gives a value without a model its type."""
 NOTHING = ...
 """The outcome that nothing is stored, and nothing refused."""
 SEVEN = "2026-03-01T07:00:00Z"
@@ -84,9 +89,13 @@ WITHOUT_A_MODEL = [
     Row(FREE, 1e300, Code.SAMPLE_TOO_LARGE, sample=True),
     Row(FREE, Text("-0.25"), -0.25),
     Row(FREE, Text("2.5e3"), 2500.0),
-    Row(FREE, Text(".5"), 0.5, {JSON_OR_TEXT: ".5"}),
-    Row(FREE, Text("+1.5"), 1.5, {JSON_OR_TEXT: "+1.5"}),
-    Row(FREE, Text("73,9"), 73.9, {JSON_OR_TEXT: "73,9"}, only=TEXTUAL),
+    Row(FREE, Text(".5"), 0.5, {JSON_OR_TEXT: IN_DOUBT}),
+    Row(FREE, Text("+1.5"), 1.5, {JSON_OR_TEXT: IN_DOUBT}),
+    Row(FREE, Text("73,9"), IN_DOUBT, {SHOWS_A_NUMBER: 73.9}),
+    Row(FREE, Text("73,9"), IN_DOUBT, {SHOWS_A_NUMBER: 73.9}, sample=True),
+    Row(FREE, Text("1.10"), IN_DOUBT, {ASKS: Code.FILE_AMBIGUOUS}, only=UNTYPED),
+    Row(FREE, Text("0071"), IN_DOUBT, {ASKS: Code.FILE_AMBIGUOUS}, sample=True, only=UNTYPED),
+    Row(FREE, Text("21.50"), 21.5, sample=True),
 ]
 
 NUMBERS = [
@@ -102,8 +111,8 @@ NUMBERS = [
     Row("double", None, MISFIT, only=("cli", "sdk", "mqtt", "go", "typescript")),
     Row("double", Text("2.5e3"), 2500.0),
     Row("double", Text("12.50"), 12.5, sample=True),
-    Row("double", Text("73,9"), 73.9, {JSON_OR_TEXT: MISFIT}, only=TEXTUAL),
-    Row("double", Text("1.234,5"), 1234.5, {JSON_OR_TEXT: MISFIT}, only=TEXTUAL),
+    Row("double", Text("73,9"), 73.9),
+    Row("double", Text("1.234,5"), 1234.5),
     Row(
         "double",
         Text("1,000"),
@@ -141,8 +150,8 @@ TEXTS_AND_BOOLEANS = [
     Row("string", Text("4711"), "4711"),
     Row("string", Text("4711"), "4711", sample=True),
     Row("string", Text("12.5"), "12.5", only=TEXTUAL),
-    Row("string", Text("1.10"), "1.10", {ASKS: Code.FILE_AMBIGUOUS}, only=TEXTUAL),
-    Row("string", Text("0071"), "0071", {ASKS: Code.FILE_AMBIGUOUS}, only=TEXTUAL),
+    Row("string", Text("1.10"), "1.10", {ASKS: Code.FILE_AMBIGUOUS}),
+    Row("string", Text("0071"), "0071", {ASKS: Code.FILE_AMBIGUOUS}),
     Row("string", 4711, MISFIT, only=TYPED),
     Row("string", 12.5, MISFIT, only=TYPED, sample=True),
     unchanged("boolean", True),
@@ -207,6 +216,9 @@ TIMES_OF_VALUES = [
     sampled("2026-03-01T07:00:00.123456789Z", At("2026-03-01T07:00:00.123456Z")),
     sampled("2200-01-01T00:00:00Z", Code.BAD_SAMPLE_TIME),
     sampled("1969-12-31T23:00:00Z", Code.BAD_SAMPLE_TIME),
+    sampled("1970-01-01T00:02:00Z", Code.BAD_SAMPLE_TIME),
+    sampled("1971-01-01T00:00:00Z", At("1971-01-01T00:00:00Z")),
+    Row(FREE, 1.5, Code.BAD_SAMPLE_TIME, at="1970-01-01T00:02:00Z"),
     sampled("1772348400", At(SEVEN), epoch="s"),
     sampled("1772348400.5", At("2026-03-01T07:00:00.500000Z"), epoch="s"),
     sampled("1772348400000", At(SEVEN), epoch="ms"),
@@ -222,7 +234,7 @@ ZONES = [
     sampled(
         "2026-03-01T07:00:00",
         Code.BAD_REQUEST,
-        {ASSUMES_UTC: At(SEVEN), ASKS: Code.FILE_AMBIGUOUS, IN_A_VALUE: Code.BAD_VALUE},
+        {SETS_ASIDE: Code.TIME_ZONE_MISSING, ASKS: Code.FILE_AMBIGUOUS, IN_A_VALUE: Code.BAD_VALUE},
     ),
     sampled("2026-03-01T07:00:00", At(SEVEN), zone="UTC"),
     sampled("2026-03-01T08:00:00", At(SEVEN), zone="Europe/Berlin"),
@@ -244,7 +256,7 @@ UNITS = [
     Row("celsius", 212, 100.0, unit="°F"),
     Row("celsius", 9, 5.0, unit="delta °F", sample=True),
     Row("celsius", 77, -196.15, unit="abs K"),
-    Row("celsius", 5, Code.UNIT_MISMATCH, unit="K", only=TEXTUAL),
+    Row("celsius", 5, Code.UNIT_MISMATCH, unit="K"),
     Row("bar", 0.5, 5.0, unit="MPa", sample=True),
     Row("celsius", -40.0, -40.0, unit="°F", sample=True),
     Row("celsius", 373.15, 100.0, unit="K", sample=True),
@@ -281,6 +293,9 @@ POSITIONS = [
     unchanged(FREE, point(389000.0, 5819000.0, crs="EPSG:25833")),
     unchanged(FREE, {"crs": "EPSG:25833", "geometry": point(389000.0, 5819000.0)}),
     unchanged(FREE, {"type": "Pixel", "coordinates": [640, 480]}),
+    Row(FREE, {"latitude": 151.2, "longitude": -33.9}, Code.BAD_VALUE),
+    Row(FREE, {"lat": 151.2, "lon": -33.9}, Code.BAD_VALUE, sample=True),
+    unchanged(FREE, {"crs": "EPSG:25833", "lat": 5819000.0}),
     Row("point", point(13, 52), point(13.0, 52.0)),
     Row("point", point(-33.9, 151.2), Code.BAD_VALUE),
     Row("point", point(-33.9, 151.2), Code.BAD_VALUE, sample=True),

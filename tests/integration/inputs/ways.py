@@ -38,7 +38,6 @@ Rows = Mapping[str, Row]
 Refusals = dict[str, Code | None]
 """Both are by twin."""
 _ANY_TIME = "2026-03-01T06:00:00+00:00"
-_MQTT_WARNINGS = (Code.TIME_DOUBTFUL, Code.TIME_ZONE_MISSING)
 
 
 class Site(NamedTuple):
@@ -224,7 +223,7 @@ def mqtt(site: Site, rows: Rows) -> Refusals:
             await asyncio.to_thread(publish)
             await run.accepted_until_now(broker)
             await asyncio.to_thread(user.until, is_delivered, "an empty outbox")
-        dropped = [each for each in run.problems if each.code not in _MQTT_WARNINGS]
+        dropped = [each for each in run.problems if each.code is not Code.TIME_DOUBTFUL]
         codes = {each.subject.removeprefix("topic "): each.code for each in dropped}
         codes |= {each.twin: each.error.code for each in read_rejections(loaded.outbox.file)}
         return {twin: codes.get(twin) for twin in rows}

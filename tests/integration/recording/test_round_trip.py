@@ -171,9 +171,11 @@ def readings(count: int) -> list[str]:
 
 @pytest.mark.parametrize("count", [60, pytest.param(22_695, marks=pytest.mark.full)])
 def test_an_interrupted_import_is_resumed_and_comes_back_exactly(world: World, count: int) -> None:
-    lines, record = readings(count), ("record", "machine", f"log-{count}", "--csv", "-")
+    lines, record = readings(count), ["record", "machine", f"log-{count}", "--csv", "-"]
+    assert "--zone" in world.run(*record, text="\n".join(lines[:7])).stderr
+    record += ("--zone", "UTC")
     lines[7] = lines[6]  # a sample that the machine reported twice
-    assert "read as UTC" in world.run(*record, text="\n".join(lines[:7])).stdout
+    assert "Recorded 7 samples" in world.run(*record, text="\n".join(lines[:7])).stdout
     resumed = world.run(*record, text="\n".join(["timestamp,value", *lines])).stdout
     assert f"Recorded {count - 7:,} samples" in resumed
     assert "Skipped 7 samples" in resumed
@@ -185,7 +187,9 @@ def test_an_interrupted_import_is_resumed_and_comes_back_exactly(world: World, c
 @pytest.mark.full
 @pytest.mark.skipif(not READINGS.exists(), reason="the machine's readings are not at hand")
 def test_the_file_of_a_real_machine_comes_back_exactly_and_in_order(world: World) -> None:
-    recorded = world.run("record", "machine", "temperature", "--csv", str(READINGS))
+    recorded = world.run(
+        "record", "machine", "temperature", "--csv", str(READINGS), "--zone", "UTC"
+    )
     assert "Recorded 22,695 samples" in recorded.stdout
     printed = world.run("samples", "machine", "temperature").stdout
     lines = printed.replace("T", " ").replace("Z", "").splitlines()
@@ -247,7 +251,7 @@ def test_a_series_of_texts_is_continued_with_texts_and_a_new_one_gets_booleans(w
     assert recorded(world, "machine", "old", words, "--text") == ["True", "False"]
     assert recorded(world, "machine", "old", words) == ["True", "False"]
     assert recorded(world, "machine", "old", column("True", day=2))[2:] == ["True"]
-    assert recorded(world, "machine", "old", "t;v\n2020-01-03;True\n")[3:] == ["True"]
+    assert recorded(world, "machine", "old", "t;v\n2020-01-03T00:00Z;True\n")[3:] == ["True"]
     assert recorded(world, "machine", "old", column("true", day=4))[4:] == [True]
     assert len(recorded(world, "machine", "old", words)) == 5
 
@@ -274,9 +278,13 @@ def test_a_file_that_was_recorded_as_texts_verifies_without_an_option(world: Wor
 
 def test_a_failed_import_names_its_line(world: World) -> None:
     record = ("record", "pump-9", "flow", "--csv", "-", "--force")
-    assert "line 2: a sample" in world.run(*record, text="2013-01-01,1\n2999-01-01,2").stderr
     assert (
-        "stopped at line 2 of standard input" in world.run(*record, text="t,v\n2013-01-01,1").stderr
+        "line 2: a sample"
+        in world.run(*record, text="2013-01-01T00:00Z,1\n2999-01-01T00:00Z,2").stderr
+    )
+    assert (
+        "stopped at line 2 of standard input"
+        in world.run(*record, text="t,v\n2013-01-01T00:00Z,1").stderr
     )
 
 

@@ -46,13 +46,12 @@ def test_the_whole_life_of_a_machine_opens_two_work_orders(devnet: Path, tmp_pat
 
     def record(twin_id: str, *options: str) -> None:
         answer("twin", "create", twin_id, "--model", MACHINE, *access)
-        done = answer(
-            "twin", "record", twin_id, "temperature", "--csv", READINGS, *options, *access
-        )
+        table = "--csv", READINGS, "--zone", "UTC"
+        done = answer("twin", "record", twin_id, "temperature", *table, *options, *access)
         assert done["recorded"] == 22_695
 
     def tried(twin_id: str, *options: str) -> list[int]:
-        words = ("rule", "try", rule, "--since", "2013-12-01", "--twin", twin_id)
+        words = ("rule", "try", rule, "--since", "2013-12-01T00:00Z", "--twin", twin_id)
         return [each["time_us"] for each in answer(*words, *options, *access)["outcomes"]]
 
     record("before-the-rule")
@@ -94,12 +93,14 @@ def test_under_protocol_2_they_open_however_the_readings_come(devnet: Path, tmp_
     ):
         answer("twin", "create", twin_id, "--model", MACHINE, *access)
         for part in parts:
-            file.write_text("".join(f"{time},{value}\n" for time, value in part))
+            file.write_text("".join(f"{time}Z,{value}\n" for time, value in part))
             done = answer(
                 "twin", "record", twin_id, "temperature", "--csv", file, *options, *access
             )
             assert (done["recorded"], len(done["receipts"]) < 9) == (len(part), not options)
-        trial = answer("rule", "try", rule, "--since", "2013-12-01", "--twin", twin_id, *access)
+        trial = answer(
+            "rule", "try", rule, "--since", "2013-12-01T00:00Z", "--twin", twin_id, *access
+        )
         assert [each["time_us"] for each in trial["outcomes"]] == EXPECTED_US
     layout = Layout.load(devnet)
     with connect_sync(profile=layout.profile, identity=layout.identity()) as ledger:

@@ -28,6 +28,8 @@ from twinledger.client.connection.warning import LedgerWarning
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.node.services import consortium_service
 
+START_US = 1_577_865_600_000_000
+
 
 @dataclass(frozen=True)
 class World:
@@ -78,7 +80,7 @@ def test_the_advice_leads_from_a_file_to_work_orders(world: World):
 
     readings = world.folder / "readings.csv"
     readings.write_text("2020-01-01 08:00,39\n2020-01-01 08:05,80\n")
-    record = ("twin", "record", "machine-1", "temperature", "--csv", readings)
+    record = ("twin", "record", "machine-1", "temperature", "--csv", readings, "--zone", "UTC")
     assert "utility/service@1 sees only the latest sample" in world.type(*record)
     days = ("02 08:00,38", "02 08:05,80", "02 08:10,37", "03 09:00,80", "03 09:05,36")
     readings.write_text("".join(f"2020-01-{each}\n" for each in days))
@@ -138,7 +140,7 @@ def test_a_faulty_rule_is_explained_alike_with_and_without_a_ledger(world: World
 
 def test_without_a_model_a_bare_name_means_the_series_that_the_twins_have(world: World):
     world.ledger.twins.create("plain-1", model="Plain", set={"top": 2})
-    world.ledger.twins.record("plain-1", {"level": [(0, 1.0)]})
+    world.ledger.twins.record("plain-1", {"level": [(START_US, 1.0)]})
     for scope in ('twin "plain-1"', 'model "Plain"'):
         definition = world.ledger.rules.check(f"rule r for {scope} require level < top").definition
         paths = [each.read for each in definition.require.arguments]
@@ -174,7 +176,7 @@ def test_a_batcher_loses_only_the_sample_that_a_rule_rejects(world: World):
         pytest.raises(RecordingError) as raised,
         world.ledger.twins.batcher() as batcher,
     ):
-        batcher.record("tank-1", {"level": [(0, 1.0), (1, 2.0), (2, 11.0)]})
+        batcher.record("tank-1", {"level": [*enumerate((1.0, 2.0, 11.0), START_US)]})
     (lost,) = raised.value.unrecorded
     assert (lost.error.code, lost.samples.values) == (Code.RULE_VIOLATED, [11.0])
 

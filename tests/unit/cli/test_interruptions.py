@@ -294,7 +294,7 @@ def test_a_line_of_standard_input_is_done_before_the_next_comes_and_ctrl_c_needs
 def test_an_import_of_samples_says_what_became_of_the_transaction_in_flight(
     start: Start, node: FakeNode, tmp_path: Path, twice: bool
 ) -> None:
-    (tmp_path / "a.csv").write_text("".join(f"2020-01-01 00:00:0{n},1\n" for n in range(9)))
+    (tmp_path / "a.csv").write_text("".join(f"2020-01-01 00:00:0{n}Z,1\n" for n in range(9)))
     with node.ledger.changed:
         csv = ("--csv", tmp_path / "a.csv", "--one-by-one", "--force")
         process = start("twin", "record", "pump-7", "flow", *csv)

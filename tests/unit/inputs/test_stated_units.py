@@ -192,9 +192,9 @@ def test_a_rare_spelling_in_a_header_is_not_dropped(header, model_unit, expected
         assert converted(5, unit_in(header), model_unit) == expected
 
 
-@pytest.mark.parametrize(
-    "path",
-    ["differenzdruck/temperatur", "hysteresisController/setpoint", "deadbandHigh", "dT/in_t"],
-)
-def test_a_word_that_names_something_else_makes_no_difference_of_a_value(path) -> None:
-    assert converted(212, unit_under(path, "°F"), "degreeCelsius", doubt=len) == 100
+def test_a_word_that_names_something_else_makes_no_difference_of_a_value() -> None:
+    assert converted(212, unit_under("differenzdruck/temperatur", "°F"), "degreeCelsius") == 100
+    for path in ("hysteresisController/setpoint", "deadbandHigh", "dT/in_t"):
+        with pytest.raises(LedgerError, match="may be a temperature or a difference"):
+            converted(212, unit_under(path, "°F"), "degreeCelsius")
+        assert converted(212, unit_under(path, "abs °F"), "degreeCelsius") == 100

@@ -72,8 +72,10 @@ def test_a_local_time_that_is_skipped_or_repeated_is_refused_but_every_day_begin
     for text in ("2025-03-30T02:30", "2025-10-26T02:30"):
         with pytest.raises(LedgerError, match="skip or repeat"):
             local_microseconds(datetime.fromisoformat(text), berlin)
-    for day in (date(2025, 3, 9), datetime.fromisoformat("2025-03-09")):
-        assert local_text(local_microseconds(day, havana), havana) == "2025-03-09T01:00-04:00"
+    day_us = local_microseconds(date(2025, 3, 9), havana)
+    assert local_text(day_us, havana) == "2025-03-09T01:00-04:00"
+    with pytest.raises(LedgerError, match="skip or repeat"):
+        local_microseconds(datetime.fromisoformat("2025-03-09T00:00"), havana)
     assert [zone_name(zone_named(n)) for n in ("Z", "+0530", "-03")] == ["UTC", "+05:30", "-03:00"]
 
 

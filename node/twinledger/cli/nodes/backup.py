@@ -6,12 +6,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
-from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.advice import DEVNET_VARIABLE, next_command
 from twinledger.cli.shell.connection import (
-    DEVNET_VARIABLE,
     caller_options,
     find_caller,
-    find_trusted,
 )
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
@@ -25,6 +23,7 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase
+from twinledger.cli.shell.profiles import find_trusted
 from twinledger.consensus import NodeId
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError

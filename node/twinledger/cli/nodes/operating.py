@@ -9,11 +9,12 @@ from typing import Any
 
 import click
 
-from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
+from twinledger.cli.shell.connection import caller_options, find_caller
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
+from twinledger.cli.shell.profiles import find_trusted
 from twinledger.client import Identity, OperatedNode, ShutOut, connect
 from twinledger.credentials.profile import Profile
 from twinledger.ledger import names

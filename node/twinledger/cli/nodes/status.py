@@ -10,10 +10,11 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.advice import completed
-from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
+from twinledger.cli.shell.connection import caller_options, find_caller
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.profiles import find_trusted
 from twinledger.cli.shell.sizes import growth_fields, size_text
 from twinledger.client import HeldSeries, NodeStatus
 from twinledger.client.internal.connection import endpoints_named, endpoints_of

@@ -10,10 +10,11 @@ from urllib.parse import quote
 
 import click
 
-from twinledger.cli.shell.connection import caller_options, find_caller, find_trusted
+from twinledger.cli.shell.connection import caller_options, find_caller
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_warnings
+from twinledger.cli.shell.profiles import find_trusted
 from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.credentials.certificates import host_name, host_names, to_pem
 from twinledger.credentials.profile import Profile, TrustedNode

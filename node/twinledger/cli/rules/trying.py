@@ -40,15 +40,10 @@ _TOTALS: Final = {
 }
 
 
-def _day_or_time(ctx: click.Context, parameter: click.Parameter, text: str | None) -> int | None:
-    is_day = text is not None and len(text) == len("2013-12-01") and text[4] == "-"
-    return arguments.time_of(ctx, parameter, f"{text}T00:00Z" if is_day else text)
-
-
 @exampled_command(
     "try",
     example="""
-twinledger rule try service.rule --since 2013-12-01 --devnet D
+twinledger rule try service.rule --since 2013-12-01T00:00Z --devnet D
 twinledger rule try maker/service@1 --since now-30d --devnet D
 """,
 )
@@ -57,15 +52,15 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
     "--since",
     "since_us",
     required=True,
-    callback=_day_or_time,
+    callback=arguments.time_of,
     metavar="TIME",
-    help="Begin here, by the readings' own times and not by when they were recorded: a day in UTC,"
-    " a time like 2013-12-01T08:00Z, or now-2h.",
+    help="Begin here, by the readings' own times and not by when they were recorded: a time like"
+    " 2013-12-01T08:00Z, or now-2h.",
 )
 @click.option(
     "--until",
     "until_us",
-    callback=_day_or_time,
+    callback=arguments.time_of,
     metavar="TIME",
     help="End before this time, by the same clock.",
 )

@@ -2,19 +2,28 @@
 
 import re
 from collections.abc import Callable, Collection, Iterable
+from datetime import tzinfo
 from time import time_ns
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from twinledger.client import PropertyValue
 from twinledger.inputs.durations import WAIT, read_duration
-from twinledger.inputs.times import ARGUMENT, block_time, read_time
+from twinledger.inputs.times import block_time, missing_zone, read_time, wall_time
 from twinledger.inputs.values import read_value
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path
 from twinledger.ledger.limits import SECOND_US
+
+if TYPE_CHECKING:
+    from twinledger.cli.shell import profiles
+    from twinledger.inputs import zones
+else:
+    profiles = deferred("twinledger.cli.shell.profiles")
+    zones = deferred("twinledger.inputs.zones")
 
 _ASSIGNMENT: Final = re.compile(r"[^=+:-][^=:]*=")
 """Looks like PATH=VALUE. A reference designation such as =A1+B2=C3 does not, nor does a URL."""
@@ -101,15 +110,38 @@ def named_numbers(texts: Iterable[str], names: Collection[str]) -> dict[str, int
     return numbers
 
 
-def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) -> int | None:
+def zone_of(ctx: click.Context) -> tzinfo | None:
+    """Returns the zone that a command's own option names, or else its profile.
+
+    Those options are eager, so that they are known to the callbacks of the others.
+    """
+    if own := ctx.params.get("zone"):
+        zone = own if isinstance(own, tzinfo) else zones.read_zone(own, zones.TABLE)
+        return zone or zones.zone_named(own)
+    with suppress_codes(Code.NO_LEDGER_NAMED):
+        trusted = profiles.find_trusted(ctx.params.get("devnet"), ctx.params.get("profile"))
+        return trusted.time_zone
+    return None
+
+
+def time_of(ctx: click.Context, _parameter: click.Parameter, text: str | None) -> int | None:
     """Parses a time to microseconds since 1970; a click callback.
 
-    A time is in ISO 8601 with a zone, in microseconds since 1970, or relative to this machine's
-    clock: `now`, `now-2h`, `now+30d`.
+    A time is in ISO 8601, in microseconds since 1970, or relative to this machine's clock: `now`,
+    `now-2h`, `now+30d`. One that states no zone needs that of `zone_of`.
     """
     if text is None:
         return None
-    if (time_us := read_time(text, ARGUMENT, time_ns() // 1000)) is None:
+    if wall := wall_time(text):
+        if (zone := zone_of(ctx)) is None:
+            raise click.BadParameter(
+                f'{missing_zone(wall)}. Or set it once in the profile: zone = "Europe/Berlin"'
+            )
+        try:
+            return zones.local_microseconds(wall, zone)
+        except LedgerError as error:
+            raise click.BadParameter(error.detail) from error
+    if (time_us := read_time(text, time_ns() // 1000)) is None:
         raise click.BadParameter(
             f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC), or one"
             " like now-2h (s, m, h or d)"

@@ -2,7 +2,6 @@
 
 import asyncio
 import functools
-import os
 import shlex
 import sys
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterator
@@ -20,8 +19,10 @@ from twinledger.cli.shell.advice import (
     remember_identity,
 )
 from twinledger.cli.shell.asking.options import ask_options, pointing_to_ask, submit
+from twinledger.cli.shell.consent import implausible_option
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, asking_option, connection_option
 from twinledger.cli.shell.passphrases import ask_passphrase
+from twinledger.cli.shell.profiles import from_environment, named_ledger
 from twinledger.cli.shell.sending import Sending
 from twinledger.client import (
     AnsweredApproval,
@@ -273,6 +274,7 @@ def ledger_options[Command: Callable[..., Any]](command: Command) -> Callable[..
     @connection_option(
         "--devnet",
         type=DIRECTORY,
+        is_eager=True,  # a time without a zone is read in that of the profile
         help="Use the trial ledger in this folder (see `devnet up`). [environment:"
         " TWINLEDGER_DEVNET]",
     )
@@ -285,6 +287,7 @@ def ledger_options[Command: Callable[..., Any]](command: Command) -> Callable[..
     @connection_option(
         "--profile",
         type=FILE,
+        is_eager=True,
         help="Use the ledger, nodes and key that this file names. [environment:"
         " TWINLEDGER_PROFILE]",
     )
@@ -370,7 +373,7 @@ def find_target(
         LedgerError: NO_LEDGER_NAMED if neither names one, CONFIG_INVALID if it is invalid.
         click.UsageError: both a devnet and a profile are named.
     """
-    devnet, profile = _named_ledger(devnet, profile)
+    devnet, profile = named_ledger(devnet, profile)
     if devnet is not None:
         return _of_devnet(devnet, identity, ask)
     if profile is None:
@@ -380,29 +383,6 @@ def find_target(
     trusted = Profile.load(profile)
     identity_of_key = Identity.load(trusted.key, ask) if trusted.key else None
     return Target(trusted, identity_of_key, file=profile)
-
-
-def find_trusted(devnet: Path | None, profile: Path | None) -> Profile:
-    """Returns only the nodes of `find_target`, without opening a key."""
-    devnet, profile = _named_ledger(devnet, profile)
-    if devnet is not None:
-        return Layout.load(devnet).profile
-    if profile is None:
-        raise LedgerError(Code.NO_LEDGER_NAMED)
-    return Profile.load(profile)
-
-
-def _named_ledger(devnet: Path | None, profile: Path | None) -> tuple[Path | None, Path | None]:
-    if devnet is None and profile is None:
-        devnet, profile = _from_environment(DEVNET_VARIABLE), _from_environment(PROFILE_VARIABLE)
-    if devnet is not None and profile is not None:
-        raise click.UsageError("use --devnet or --profile, not both")
-    return devnet, profile
-
-
-def _from_environment(variable: str) -> Path | None:
-    value = os.environ.get(variable)
-    return Path(value) if value else None
 
 
 def _of_devnet(folder: Path, identity: str | None, ask: AskPassphrase) -> Target:
@@ -444,6 +424,7 @@ def writing_options[Command: Callable[..., Any]](command: Command) -> Callable[.
     @connection_options
     @also_sign_option
     @ask_options
+    @implausible_option
     @functools.wraps(command)
     def with_signers(
         *args: Any, connection: Connection, co_signers: tuple[Identity, ...], **kwargs: Any
@@ -462,7 +443,7 @@ def find_caller(
     """
     if key is not None:
         return Identity.load(key, ask_passphrase)
-    if not any((devnet, profile, *map(_from_environment, (DEVNET_VARIABLE, PROFILE_VARIABLE)))):
+    if not any((devnet, profile, *map(from_environment, (DEVNET_VARIABLE, PROFILE_VARIABLE)))):
         return None
     target = find_target(devnet, None, profile)
     if target.devnet is not None:

@@ -37,6 +37,22 @@ def consent_options[Command: Callable[..., Any]](command: Command) -> Callable[.
     return with_consent
 
 
+def implausible_option[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
+    """Adds `--allow-implausible`, and applies it to all that the command writes."""
+
+    @rare_option(
+        "--allow-implausible",
+        is_flag=True,
+        help="Record a time in 1970, or a latitude or longitude that is out of range.",
+    )
+    @functools.wraps(command)
+    def with_consent(*args: Any, allow_implausible: bool, **kwargs: Any) -> Any:
+        with consenting(allow_implausible=allow_implausible):
+            return command(*args, **kwargs)
+
+    return with_consent
+
+
 def rules_consent_option[Command: Callable[..., Any]](command: Command) -> Callable[..., Any]:
     """Adds `--ignore-rules`, and applies it to all that the command writes."""
 

@@ -105,7 +105,7 @@ class SampleFile:
         values: The values.
         texts: The values as they were written.
         lines: The number of each sample's line, from 1.
-        zoneless: Whether any time had no zone, and was read as UTC.
+        zoneless: Whether neither the file nor an option states the zone of some time.
         gaps: The number of rows that are left out for having no reading.
         notes: How the file was read, if it is more than plain CSV with a time and a value.
         has_small_times: Whether a time is a bare number that hardly means microseconds.
@@ -151,6 +151,7 @@ class SampleSource:
         series: Of several columns, the one with this name is taken.
         as_text: Whether every value is the text that was written.
         twin: If given, a table may hold several series, and `series` of this twin is taken.
+        default_zone: The zone of times for which nothing states one; empty to refuse them.
     """
 
     name: str
@@ -159,6 +160,7 @@ class SampleSource:
     series: str = ""
     as_text: bool = False
     twin: str = ""
+    default_zone: str = ""
 
     def usual(self) -> SampleFile:
         """Returns the samples as they are read if nothing is known about their series."""
@@ -201,6 +203,7 @@ class SampleSource:
     def _earlier(self, path: Path, *, is_literal: bool, has_one_time: bool) -> SampleFile:
         mapping = self._options
         for attempts_left in reversed(range(_QUESTIONS_MAX)):
+            mapping = replace(mapping, profile_zone="UTC")
             try:
                 table = open_table(path, self.name, mapping)
                 table.titles = []
@@ -218,7 +221,8 @@ class SampleSource:
                 samples = _samples_in(table, mapping, self.series, self.twin)
                 break
             except LedgerError as error:
-                if (answered := _unasked(mapping, error)) == mapping or not attempts_left:
+                answered = _unasked(mapping, error)
+                if answered.given() == mapping.given() or not attempts_left:
                     raise
                 mapping = answered
         if not self._has_earlier_column(table, mapping):
@@ -248,8 +252,10 @@ class SampleSource:
 
     @cached_property
     def plain(self) -> SampleFile | None:
-        """The samples by the rules for plain files; None if it is none, or options are given."""
+        """The samples by the rules for plain files; None if it is none, or needs options."""
         if not isinstance(plain := self._plain, SampleFile):
+            return None
+        if plain.zoneless and self.default_zone != "UTC":  # these rules know no other zone
             return None
         return None if any(map(_NEVER_MEANT.search, plain.words.values())) else plain
 
@@ -287,7 +293,11 @@ class SampleSource:
     @property
     def _options(self) -> TableMapping:
         return replace(
-            self.mapping.without_sensor_renames(), text=("*",) * self.as_text, number=(), tags=None
+            self.mapping.without_sensor_renames(),
+            text=("*",) * self.as_text,
+            number=(),
+            tags=None,
+            profile_zone=self.default_zone,
         )
 
     @contextmanager
@@ -300,6 +310,7 @@ class SampleSource:
             yield path
 
     def _records(self, path: Path, mapping: TableMapping) -> Iterator[Record]:
+        mapping = replace(mapping, profile_zone=self.default_zone)
         table = open_table(path, self.name, mapping)
         return _reader(table, mapping, self.series).records()
 
@@ -365,16 +376,15 @@ def _unasked(mapping: TableMapping, error: LedgerError) -> TableMapping:
     return TableMapping.of(options)
 
 
-def read_samples(path: Path) -> SampleFile:
-    """Returns the usual reading of a file, without options."""
-    return read_source(path, TableMapping(), "", as_text=False).usual()
-
-
-def read_source(path: Path, mapping: TableMapping, series: str, *, as_text: bool) -> SampleSource:
+def read_source(
+    path: Path, mapping: TableMapping, series: str, *, as_text: bool, default_zone: str = ""
+) -> SampleSource:
     """Returns the content of a file; `-` is standard input."""
     if str(path) == "-":
-        return SampleSource(_STANDARD_INPUT, sys.stdin.buffer.read(), mapping, series, as_text)
-    return SampleSource(str(path), read_file(path, Code.BAD_REQUEST), mapping, series, as_text)
+        name, raw = _STANDARD_INPUT, sys.stdin.buffer.read()
+    else:
+        name, raw = str(path), read_file(path, Code.BAD_REQUEST)
+    return SampleSource(name, raw, mapping, series, as_text, default_zone=default_zone)
 
 
 def _plain_samples(name: str, raw: bytes, series: str, *, as_text: bool) -> SampleFile | None:
@@ -477,7 +487,7 @@ def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> 
         for line, cell in zip(block.lines, block.columns[column], strict=True)
     }
     samples.texts = [written(cells[each]) for each in samples.lines]
-    samples.zoneless = reader.times.is_utc_assumed
+    samples.zoneless = reader.times.is_profile_zone_used
     samples.is_private = PRIVATE_COLUMNS[-1] in table.header
     return samples
 

@@ -24,7 +24,10 @@ _HELP: Final = {
     "totals": ("HOW", "For dated rows that may sum up others: skip or keep."),
     "time": ("COL", "The times. Twice for date and time of day; COL=end if 00:00 ends a day."),
     "time_format": ("FORMAT", "s, ms, us, ns, excel, dmy, mdy, or a pattern like %Y%m%d."),
-    "zone": ("ZONE", "The zone of times that have none, such as Europe/Berlin, UTC or +01:00."),
+    "zone": (
+        "ZONE",
+        "The zone of times that have none, such as Europe/Berlin or UTC. [default: the profile's]",
+    ),
     "start": ("TIME", "The start of a table without dates, such as 2026-03-14T08:00."),
     "step": ("LENGTH", "The time between the rows of a table without times, such as 5s."),
     "intervals": ("WHERE", "With an interval in each column: stamp its start or end, or none."),
@@ -95,10 +98,7 @@ def table_options[Command: Callable[..., Any]](command: Command) -> Command:
 
 def series_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Adds the options for a table of one series, as `table_options` does."""
-    own_help = {
-        "column": ("COL", "The column of values, if there are several."),
-        "zone": ("ZONE", "The zone of times that have none, such as Europe/Berlin. Default: UTC."),
-    }
+    own_help = {"column": ("COL", "The column of values, if there are several.")}
     return _with_options(command, OF_ONE_SERIES, own_help)
 
 
@@ -121,6 +121,7 @@ def _with_options[Command: Callable[..., Any]](
         settings: dict[str, Any] = {"is_flag": True}
         if metavar:
             settings = {"metavar": metavar, "multiple": key in REPEATABLE, "type": _TYPES.get(key)}
+        settings["is_eager"] = key == "zone"  # a time among the arguments is read in it too
         settings["heading"] = EVERYDAY if key in _EVERYDAY else TABLES
         result = rare_option(f"--{key.replace('_', '-')}", help=text, **settings)(result)
     return cast("Command", result)

@@ -9,10 +9,8 @@ from typing import Final, NamedTuple
 import click
 
 from twinledger.client import Code, LedgerError, Operation, operations
-from twinledger.client.internal.connection import warn
 from twinledger.files import platform
 from twinledger.files.text import LineSplitter
-from twinledger.inputs.digits import digit_warnings, doubtful_numerals
 from twinledger.ledger import json_form
 
 _PIECE_BYTES: Final = 65_536
@@ -31,21 +29,13 @@ class _Parser:
     def __init__(self) -> None:
         self._splitter = LineSplitter(json_form.MAX_CHARACTERS)
         self._number = 1
-        self._has_warned = False
 
     def feed(self, piece: bytes) -> Iterator[Line]:
         """Yields the lines that a piece completes, but no blank one; an empty piece is the end."""
         try:
             for text in self._splitter.feed(piece):
                 if text.strip():
-                    line = Line(self._number, _operations(text))
-                    if not self._has_warned and (numerals := doubtful_numerals(text.decode())):
-                        self._has_warned = True
-                        advice = (
-                            f"A text needs quotes (line {line.number}, and perhaps later ones)."
-                        )
-                        warn(digit_warnings(numerals, advice))
-                    yield line
+                    yield Line(self._number, _operations(text))
                 self._number += 1
         except LedgerError as error:
             raise _in_line(error, self._number) from error

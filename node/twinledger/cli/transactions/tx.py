@@ -17,7 +17,7 @@ from twinledger.cli.shell.connection import (
     target_options,
     writing_options,
 )
-from twinledger.cli.shell.consent import consent_options, public_option
+from twinledger.cli.shell.consent import consent_options, implausible_option, public_option
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
@@ -142,6 +142,7 @@ twinledger tx sign one.jsonl --grpcurl --devnet D > request.json
     help="With --grpcurl: what the node waits for, as in `tx submit`. [default: committed]",
 )
 @public_option
+@implausible_option
 @also_sign_option
 @target_options
 def sign(

@@ -99,9 +99,11 @@ def correct(
         raise click.UsageError("give either the right VALUE, such as 87, or --withdraw")
     if until_us is not None and (old is not None or not withdraw):
         raise click.UsageError("--until needs --withdraw, and takes no --old")
-    if file is None and mapping.given():
+    if file is None and mapping.given().keys() - {"zone"}:
         raise click.UsageError("the options for tables need --samples FILE")
-    source = None if file is None else read_source(file, mapping, path_name(series), as_text=text)
+    source, zone = None, connection.target.trusted.zone
+    if file is not None:
+        source = read_source(file, mapping, path_name(series), as_text=text, default_zone=zone)
 
     async def send(ledger: Ledger) -> Corrected:
         read, samples = partial(Fitter(ledger, twin_id).sample, series, as_text=text), None

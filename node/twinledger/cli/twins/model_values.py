@@ -1,16 +1,18 @@
 """Units and typed values on the command line, by a twin's model."""
 
 import math
+import shlex
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from twinledger.client import Code, Ledger, PropertyValue, Twin
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import planner_of
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.values import read_sample, read_value
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import LedgerError, suppress_codes
+from twinledger.ledger.escapes import path_name
+from twinledger.ledger.untrusted import excerpt, shortened
 from twinledger.twins.models.describing import unit_at
 
 if TYPE_CHECKING:
@@ -19,7 +21,7 @@ else:
     digits = deferred("twinledger.inputs.digits")
 
 Values: TypeAlias = dict[str, PropertyValue]
-_KEEP_DIGITS: Final = """A text keeps its digits, and needs quotes: '"1.10"'."""
+_NOTHING_SENT: Final = "Nothing was sent."
 
 
 async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
@@ -42,12 +44,8 @@ class Fitter:
 
     def __init__(self, ledger: Ledger, twin_id: str, new_model: str | None = None) -> None:
         """`new_model` is the model or label that the command gives the twin."""
-        self._models = planner_of(ledger).models
+        self._ledger, self._models = ledger, planner_of(ledger).models
         self._twin_id, self._new_model = twin_id, new_model
-
-    async def hinted(self) -> ResolvedModel | None:
-        """Returns the model by any node's word; None if there is none, or it may not be read."""
-        return await self._models.hinted(await self._hint(), None)
 
     async def _hint(self) -> str:
         if self._new_model is not None:
@@ -77,20 +75,43 @@ class Fitter:
         return value
 
     async def value(self, slot: Slot, path: str, text: str) -> PropertyValue:
-        """Returns the value of a VALUE, and warns of the digits that it loses as a number."""
-        value = await self.fitted(slot, path, read_value(text), text)
-        for numeral in digits.numerals_in(text, value):
-            warn(
-                digits.digit_warnings(
-                    [numeral], _KEEP_DIGITS, is_quantity=bool(await self.hinted())
-                )
-            )
-        return value
+        """Returns the value of a VALUE. Raises NUMBER_AMBIGUOUS, or as `fitted`."""
+        value = read_value(text)
+        if digits.is_in_doubt(text, value, is_measured=False):
+            quoted = shlex.quote(f'"{shortened(text, 60, "...")}"')
+            await self._require_model(path, text, f"{quoted}, with both quotes, for a text")
+        return await self.fitted(slot, path, value, text)
 
-    async def sample(self, series: str, text: str, *, as_text: bool) -> PropertyValue:
-        """Returns the value of a sample."""
+    async def sample(
+        self, series: str, text: str, *, as_text: bool, as_number: bool = False
+    ) -> PropertyValue:
+        """Returns the value of a sample. Raises as `value` does."""
         value = read_sample(text, as_text=as_text)
-        return value if as_text else await self.fitted(Slot.SERIES, series, value, text)
+        if as_text:
+            return value
+        if as_number:
+            if (number := digits.number_in(text)) is None:
+                raise LedgerError(Code.BAD_VALUE, f"{excerpt(text)} is not a number like 12.5")
+            value = number
+        elif digits.is_in_doubt(text, value, is_measured=False) and (
+            digits.is_in_doubt(text, value, is_measured=True) or await self._holds_text(series)
+        ):
+            await self._require_model(series, text, "add --text")
+        return await self.fitted(Slot.SERIES, series, value, text)
+
+    async def _require_model(self, path: str, text: str, as_text: str) -> None:
+        """Refuses a text that may be a number or not, unless a model says which."""
+        with suppress_codes(Code.ACCESS_DENIED):
+            if await self._trusted():
+                return
+        detail = f"{path_name(path)}: {digits.question(text, as_text)}"
+        raise LedgerError(Code.NUMBER_AMBIGUOUS, detail, next_step=_NOTHING_SENT)
+
+    async def _holds_text(self, series: str) -> bool:
+        with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
+            twin = await self._ledger.twins.get(self._twin_id)
+            return any(it.name == series and isinstance(it.value, str) for it in twin.series)
+        return False
 
     async def assignments(self, slot: Slot, texts: Iterable[str], prefix: str = "") -> Values:
         """Returns the values of PATH=VALUE arguments, whose syntax was checked."""

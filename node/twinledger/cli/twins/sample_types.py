@@ -7,6 +7,7 @@ from twinledger.client import Ledger, PropertyValue, Samples
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import planner_of
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
+from twinledger.inputs.digits import is_in_doubt, may_be_padding
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import is_mere_word, unit_under
@@ -14,6 +15,7 @@ from twinledger.inputs.units import SAME, quoted_unit, to_model, unit_note
 from twinledger.inputs.values import read_value
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import path_name
+from twinledger.ledger.untrusted import excerpt
 
 
 def check_readable(source: SampleSource) -> None:
@@ -28,12 +30,19 @@ def check_readable(source: SampleSource) -> None:
 
 
 async def fitted_file(
-    ledger: Ledger, twin_id: str, series: str, source: SampleSource, *, force: bool = False
+    ledger: Ledger,
+    twin_id: str,
+    series: str,
+    source: SampleSource,
+    *,
+    force: bool = False,
+    refuses_codes: bool = False,
 ) -> SampleFile:
     """Returns the samples of a file as a series takes them.
 
     This is not left to the plan, or a repeated import would not know its samples again.
     With `force`, a writer who may not read the twin records the numbers as they are written.
+    With `refuses_codes`, a value such as 0071 is a number only if a model or the file shows that.
     """
     if any(each.units for each in source.readings()):
         await ledger.linearize()  # the node may not know the twin's newest model
@@ -42,6 +51,8 @@ async def fitted_file(
         twin = await ledger.twins.get(twin_id)
     if twin is None:
         file = source.usual()
+        if refuses_codes:
+            _check_codes(file, holds_text=False)
         if (
             not all(map(is_mere_word, file.units.values()))
             and force
@@ -57,15 +68,27 @@ async def fitted_file(
     if model := await models.get(twin.model):
         file = _modelled(source, model, series)
     else:
-        file = _continuing(
-            source, next((it.value for it in twin.series if it.name == series), None)
-        )
+        last = next((it.value for it in twin.series if it.name == series), None)
+        file = _continuing(source, last)
+        if refuses_codes:
+            _check_codes(file, holds_text=isinstance(last, str))
     model_unit = model.unit_of(Slot.SERIES, series) if model else ""
     notes = (
         unit_note(unit_under(series, each), model_unit)
         for each in dict.fromkeys(file.units.values())
     )
     return replace(file, notes=[*file.notes, *(f"{path_name(series)} {it}" for it in notes if it)])
+
+
+def _check_codes(file: SampleFile, *, holds_text: bool) -> None:
+    """Refuses a number that may be a code, or a version if the series `holds_text`."""
+    has_unit = not all(map(is_mere_word, file.units.values()))
+    if not holds_text and (has_unit or may_be_padding(file.numerals)):
+        return
+    for line, text, value in zip(file.lines, file.texts, file.values, strict=True):
+        if not isinstance(value, str) and is_in_doubt(text, value, is_measured=not holds_text):
+            detail = f"{file.name}, line {line}: {excerpt(text)} may be a number or a text"
+            raise LedgerError(Code.NUMBER_AMBIGUOUS, detail, next_step="Add --text or --number.")
 
 
 def _modelled(source: SampleSource, model: ResolvedModel, series: str) -> SampleFile:

@@ -4,7 +4,7 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -22,7 +22,6 @@ from twinledger.cli.shell.options import rare_option
 from twinledger.cli.shell.output import (
     print_answer,
     print_json,
-    print_warnings,
     spinner,
     wants_json,
     warnings_json,
@@ -67,8 +66,6 @@ from twinledger.client.internal.writing import (
     refused_row,
 )
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.inputs.digits import digit_warnings, loses_digits, numerals_in
-from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import to_json
@@ -127,6 +124,7 @@ twinledger twin record patient-3 pulse --csv day.csv --for member:insurer
     " for standard input.",
 )
 @click.option("--text", is_flag=True, help="Record each value as a text, such as the code 0071.")
+@rare_option("--number", is_flag=True, help="Record each value as a number, even one like 0071.")
 @rare_option("--force", is_flag=True, help="Do not look for samples that are already recorded.")
 @click.option(
     "--on-conflict",
@@ -154,6 +152,7 @@ def record(
     value: str | None,
     file: Path | None,
     text: bool,
+    number: bool,
     force: bool,
     on_conflict: str,
     correct: bool,
@@ -166,8 +165,8 @@ def record(
 ) -> None:
     """Adds samples to a series of a twin: one VALUE dated now, or all those of a file.
 
-    A line of the file looks like 2027-03-01 08:00:00,73.9 and the first may be a header. Times
-    without a zone are UTC, unless --zone says otherwise. Of several columns, the one that is named
+    A line of the file looks like 2027-03-01T08:00Z,73.9 and the first may be a header. Times
+    without a zone need --zone, or a zone in the profile. Of several columns, the one that is named
     like SERIES is taken. Gaps are left out. Nothing is sent unless every other line is valid.
 
     Samples that the series already has are skipped, so an import can be repeated or resumed.
@@ -178,24 +177,29 @@ def record(
         raise click.UsageError("give either a VALUE, such as 73.9, or --csv FILE")
     if file is None and mapping.given():
         raise click.UsageError("the options for tables need --csv FILE")
+    if text and number:
+        raise click.UsageError("pass either --text or --number")
     _check_correct(correct, reason, compares=file is not None and not force)
     series = escape_path(series)
-    source = None if file is None else read_source(file, mapping, path_name(series), as_text=text)
-    if source:
+    source, zone = None, connection.target.trusted.zone
+    if file is not None:
+        source = read_source(file, mapping, path_name(series), as_text=text, default_zone=zone)
         check_readable(source)
     sending = _Sending(
         force, on_conflict, one_by_one, dry_run, reason * correct, Privacy.of(**private)
     )
-    warnings: list[str] = []
 
     async def send(ledger: Ledger) -> _Recorded:
-        fitter = Fitter(ledger, twin_id)
         if source:
-            fitted = await fitted_file(ledger, twin_id, series, source, force=force)
-            warnings[:] = await _digit_warnings(fitter, fitted.texts, fitted.values)
+            fitted = await fitted_file(
+                ledger, twin_id, series, source, force=force, refuses_codes=not number
+            )
+            if fitted.zoneless:
+                note = f"Times without a zone were read in {zone}, as the profile says."
+                fitted = replace(fitted, notes=[note, *fitted.notes])
             return await _import(ledger, twin_id, series, source, fitted, sending)
-        sample = await fitter.sample(series, value or "", as_text=text)
-        warnings[:] = await _digit_warnings(fitter, [value or ""], [sample])
+        fitter = Fitter(ledger, twin_id)
+        sample = await fitter.sample(series, value or "", as_text=text, as_number=number)
         return await _record_one(ledger, twin_id, series, sample, sending)
 
     try:
@@ -205,7 +209,7 @@ def record(
         if source and not dry_run:
             click.echo(_RESUME, err=True)
         raise
-    _print_result(printable(f"{twin_name(twin_id)}'s {path_name(series)}"), result, warnings)
+    _print_result(printable(f"{twin_name(twin_id)}'s {path_name(series)}"), result)
 
 
 async def _record_one(
@@ -228,20 +232,7 @@ def _check_correct(correct: bool, reason: str, *, compares: bool) -> None:
         raise click.UsageError("--correct needs --csv FILE, and takes no --force")
 
 
-async def _digit_warnings(
-    fitter: Fitter, texts: Sequence[str], values: Sequence[PropertyValue]
-) -> list[Finding]:
-    numerals = [
-        it
-        for each in map(numerals_in, texts, values, strict=False)
-        for it in each
-        if loses_digits(it)
-    ]
-    is_quantity = bool(numerals and await fitter.hinted())
-    return digit_warnings(numerals, "Codes stay texts with --text.", is_quantity=is_quantity)
-
-
-def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> None:
+def _print_result(subject: str, result: _Recorded) -> None:
     samples, receipts, content = result.samples, result.receipts, result.file
     if result.corrected and not wants_json():
         print_corrected(subject, result.corrected)
@@ -249,17 +240,16 @@ def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> N
         more = {"corrected": result.corrected} if result.corrected else {}
         if wants_json():
             notes = {"notes": content.notes} if content else {}
-            print_json(to_json(result.simulation) | more | notes | warnings_json(warnings))
+            print_json(to_json(result.simulation) | more | notes | warnings_json([]))
         else:
-            print_simulation(result.simulation, warnings)
+            print_simulation(result.simulation, [])
         if content and not wants_json():
             _print_reading(content)
         return
     changed = len(samples) + (len(result.corrected.changes) if result.corrected else 0)
     skipped = len(content.lines) - changed - result.conflicts if content else 0
-    zoneless = content is not None and content.zoneless
     if wants_json():
-        counts = {"recorded": len(samples), "skipped": skipped, "assumed_utc": zoneless}
+        counts = {"recorded": len(samples), "skipped": skipped}
         left_out = {"gaps": content.gaps if content else 0, "conflicts": result.conflicts}
         lists = {"notes": content.notes if content else [], "receipts": list(receipts)}
         more = {"corrected": result.corrected} if result.corrected else {}
@@ -270,7 +260,7 @@ def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> N
                 **lists,
                 **more,
                 **_private_json(result),
-                **warnings_json(warnings),
+                **warnings_json([]),
             }
         )
         return
@@ -283,7 +273,6 @@ def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> N
     if content:
         _print_reading(content)
     _print_firings(receipts)
-    print_warnings(warnings)
 
 
 def _private_json(result: _Recorded) -> dict[str, Any]:
@@ -314,8 +303,6 @@ def _print_recorded(subject: str, result: _Recorded) -> None:
 def _print_reading(content: SampleFile) -> None:
     if content.gaps:
         click.echo(f"{plural(content.gaps, 'gap')} left out.")
-    if content.zoneless:
-        click.echo("Times without a zone were read as UTC.")
     for note in content.notes:
         click.echo(printable(note))
 

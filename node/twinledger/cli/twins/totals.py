@@ -22,8 +22,7 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
 from twinledger.inputs.steps import check_hours, hour_bound
-from twinledger.inputs.times import iso_time
-from twinledger.inputs.zones import local_microseconds, local_text, zone_name, zone_named
+from twinledger.inputs.zones import local_text, zone_name, zone_named
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_path
 from twinledger.proofs.wording.phrases import rounded
@@ -41,8 +40,6 @@ def hour_of(ctx: click.Context, parameter: click.Parameter, text: str | None) ->
     """Reads the option --from or --to of a range of whole hours."""
     if text is None:
         return None
-    if (zone := ctx.params.get("zone")) and (written := iso_time(text)):
-        return local_microseconds(written, zone)
     time_us = time_of(ctx, parameter, text)
     return None if time_us is None else hour_bound(text, time_us, is_end=parameter.name == "to_us")
 
@@ -83,7 +80,8 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
     callback=_zone_of,
     is_eager=True,
     metavar="ZONE",
-    help="Such as Europe/Berlin or +02:00. Times are shown in it, and by default read in it.",
+    help="Such as Europe/Berlin or +02:00. Times are shown in it, and by default read in it."
+    " [default: the profile's zone]",
 )
 @click.option(
     "--every",
@@ -110,6 +108,7 @@ def totals(
     Totals are kept for ever, also when the nodes no longer keep the samples. `twinledger verify`
     checks a proof offline, and a file of samples against it.
     """
+    zone = zone or connection.target.trusted.time_zone
     if every and (zone is None or hourly or out):
         raise click.UsageError(
             "--every needs --tz, such as Europe/Berlin or UTC, and takes no --hourly or --proof."

@@ -36,10 +36,11 @@ from twinledger.client.reading.identities import identity_record
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.guards import check_clock, check_values
 from twinledger.files import durable, platform
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
-from twinledger.inputs.positions import check_positions
+from twinledger.inputs.times import stated_microseconds
 from twinledger.ledger import canonical, names, values
 from twinledger.ledger.content.header import (
     CHUNK_BYTES,
@@ -172,11 +173,12 @@ def value_sources(changes: Sequence[Change], limits: Limits) -> list[Source]:
     if not changes or not all(each.HasField("set") for each in changes):
         detail = "private properties can only be set, and at least one; `content.erase` ends one"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    sources = []
+    sources, by_path = [], {}
     for change in changes:
         path = content_path(path_of(change), limits.max_path_depth)
-        check_positions(value := values.from_wire(change.set, limits))
-        sources.append(_value_source(path, value))
+        by_path[path] = values.from_wire(change.set, limits)
+        sources.append(_value_source(path, by_path[path]))
+    check_values(by_path)
     return sources
 
 
@@ -246,6 +248,8 @@ class Stager:
         """Stages each source, and returns their operations. The first has the expected version."""
         refuse_if_asking("it would hold a private value or a file")
         self._session.check_private_write()
+        if terms.observed_at is not None:
+            check_clock("observed_at", stated_microseconds(terms.observed_at))
         author, chain_id = self._author(), self._session.chain_id
         named = await self.readers(terms.readers)
         twin = await self._twin(names.twin_id(twin_id), terms.timeout_seconds)

@@ -27,6 +27,8 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import NO_CONSENT, OLD_US, Consent, consenting
 from twinledger.client.wire import Value
 from twinledger.files import platform
+from twinledger.inputs.positions import degrees_of
+from twinledger.inputs.times import UNSET_CLOCK_US
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 
@@ -34,6 +36,7 @@ _LONG_WAIT_SECONDS: Final = 10.0
 """A longer wait than this default is meant to save costs."""
 _CHEAP_SAMPLES: Final = 100
 """With so many samples of each series in a send, waiting longer saves little."""
+_SET_CLOCK_US: Final = UNSET_CLOCK_US.stop
 _SLOWED_SECONDS: Final = 10.0
 """How long a full buffer may have held up callers before that is logged. It then doubles."""
 
@@ -122,8 +125,9 @@ class Batcher:
             time_us, checked = sample_of(self._now_us() if at is None else at, value)
         except LedgerError as error:
             raise LedgerError(error.code, f"value of {series}: {error.detail}") from None
-        if time_us > self._begun_us or type(checked) is not float:
-            self._recorder.check_samples(series, time_us, (checked,))
+        is_usual = _SET_CLOCK_US <= time_us <= self._begun_us and type(checked) is float
+        if not is_usual or degrees_of(series):
+            self._recorder.check_samples(series, time_us, time_us, (checked,))
         samples = self._samples_of(twin_id, series)
         samples.times_us.append(time_us)
         samples.values.append(checked)

@@ -34,18 +34,19 @@ from twinledger.client.samples import (
     check_not_ahead,
     checked_samples,
 )
+from twinledger.client.sending import guards
 from twinledger.client.sending.asking import current_adapter, refuse_if_asking
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
 from twinledger.client.sending.trusted import has_private_series
 from twinledger.client.wire import PropertyValue, to_message
-from twinledger.inputs.positions import check_positions
+from twinledger.inputs.positions import degrees_of
 from twinledger.ledger import names
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.values import from_wire
-from twinledger.segments.scans import greatest, surely_within
+from twinledger.segments.scans import greatest, least, surely_within
 
 if TYPE_CHECKING:
     from twinledger.client.delivery.private import committing, courier, oversights, repeats
@@ -136,21 +137,27 @@ class Recorder(Courier):
         names.twin_id(twin_id)
         names.path(series, self._session.limits.max_path_depth)
 
-    def check_samples(self, series: str, latest_us: int, values: Iterable[PropertyValue]) -> None:
+    def check_samples(
+        self, series: str, earliest_us: int, latest_us: int, values: Sequence[PropertyValue]
+    ) -> None:
         """Raises BAD_SAMPLE_TIME, VALUE_TOO_DEEP or BAD_VALUE for samples that must not be sent."""
         check_not_ahead(series, latest_us, self._session.time.now_us)
-        if surely_within(values, math.inf):
+        guards.check_clock(series, earliest_us)
+        degrees = degrees_of(series)
+        if surely_within(values, degrees[1] if degrees else math.inf):
             return
         for value in values:
             if type(value) in (list, dict):
                 from_wire(to_message(value), self._session.limits)
-                check_positions(value)
+        guards.check_samples(series, earliest_us, values)
 
     def check(self, twin_id: str, samples: Mapping[str, Samples]) -> None:
         """Checks the names and samples of several series."""
         for series, each in samples.items():
             self.check_names(twin_id, series)
-            self.check_samples(series, greatest(each.times_us) if each else 0, each.values)
+            if each:
+                times_us = each.times_us
+                self.check_samples(series, least(times_us), greatest(times_us), each.values)
 
     def _private_courier(self) -> "courier.PrivateCourier":
         is_call = self._receipts is not None

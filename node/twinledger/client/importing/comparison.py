@@ -16,6 +16,7 @@ from twinledger.client.importing.plan import TWO_VALUES, OnConflict
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import TwinSummary
+from twinledger.client.sending.guards import check_values
 from twinledger.client.sending.packing import Cost
 from twinledger.exchange.records import (
     Fate,
@@ -34,7 +35,7 @@ from twinledger.exchange.tables.table import argument, listed
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import unit_under
-from twinledger.inputs.positions import check_positions
+from twinledger.inputs.positions import degrees_of
 from twinledger.inputs.unit_names import is_temperature
 from twinledger.inputs.units import converted_at, is_unstated, uncertain_unit, unit_note
 from twinledger.ledger.canonical import Timestamp
@@ -211,8 +212,8 @@ class Comparison:
             unit = model.unit_of(slot, path) if is_guess and path not in self._assumed_units else ""
             if unit and is_unstated(str(units or ""), unit):
                 self.assume_unit(path, unit)
-        if type(value) in (list, dict):
-            check_positions(value)
+        if type(value) in (list, dict) or degrees_of(path):
+            check_values({path: value})
         return value
 
     def _converted(

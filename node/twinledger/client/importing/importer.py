@@ -174,7 +174,8 @@ class Importer:
         staging = Staging(self.session.limits, self.session.time.now_us, self.entries_max)
         staging.copies = TemporaryFolder() if options["attach_for"] else None
         is_cancelled = threading.Event()
-        work = asyncio.to_thread(read_sources, sources, options, staging, is_cancelled)
+        zone = self.session.profile.zone if self.session.profile else ""
+        work = asyncio.to_thread(read_sources, sources, options, staging, is_cancelled, zone)
         reading = asyncio.ensure_future(work)
         try:
             while not reading.done():

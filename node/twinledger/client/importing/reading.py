@@ -3,6 +3,7 @@
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from functools import partial
 
 from twinledger.client.importing.staging import Staging
@@ -19,7 +20,11 @@ from twinledger.ledger.errors import Code, LedgerError
 
 
 def read_sources(
-    sources: Iterable[object], options: Options, staging: Staging, is_cancelled: threading.Event
+    sources: Iterable[object],
+    options: Options,
+    staging: Staging,
+    is_cancelled: threading.Event,
+    profile_zone: str = "",
 ) -> None:
     """Adds the records of all sources to `staging`. It blocks, and ends soon after a cancellation.
 
@@ -31,7 +36,8 @@ def read_sources(
         checked: dict[CheckedSource, Options] = {}
         for each in sources:
             source, own = each if isinstance(each, SourceWithOptions) else (each, options)
-            read = partial(_until, is_cancelled, copies.enter_context(opened_source(source)))
+            opened = copies.enter_context(opened_source(source))
+            read = partial(_until, is_cancelled, opened, profile_zone)
             checked[CheckedSource(source, read, sensors, parts)] = own
         for current, own in checked.items():
             try:
@@ -55,10 +61,10 @@ def read_sources(
 
 
 def _until(
-    is_cancelled: threading.Event, read: OpenSource, mapping: TableMapping
+    is_cancelled: threading.Event, read: OpenSource, profile_zone: str, mapping: TableMapping
 ) -> Iterator[Record]:
     if not is_cancelled.is_set():
-        with closing(read(mapping)) as records:
+        with closing(read(replace(mapping, profile_zone=profile_zone))) as records:
             for record in records:
                 if is_cancelled.is_set():
                     return

@@ -15,11 +15,10 @@ from twinledger.client.importing.delivery import operations_of, refused_position
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.route_steps import trials
 from twinledger.client.importing.sample_writes import SamplePacker, position_of
-from twinledger.client.importing.staging import Staging
-from twinledger.client.plans.doubts import UNLESS_OLD, doubts, of_samples
-from twinledger.client.plans.times import early_warning, stated_times
+from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.sending.guards import check_operations
 from twinledger.exchange.records import Fate, Item, Position
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
@@ -88,20 +87,17 @@ class Simulations:
         for writes in (comparison.creations, comparison.changes):
             built = [each for each in writes if not callable(each.operation)]
             comparison.warnings += await self._doubts(built)
-        comparison.warnings += await _doubts_of_samples(comparison.staging)
 
     async def _doubts(self, writes: Sequence[Write]) -> list[Finding]:
-        """Returns the first few warnings about times and positions, wherever they stand."""
-        doubted, early = dict[Finding, None](), list[Finding]()
+        """Returns the first few warnings about times, or raises what signing would, much later."""
+        doubted, now_us = dict[Finding, None](), self._session.time.now_us
         for start in range(0, len(writes), _TURN):
             part = operations_of(writes[start : start + _TURN])
+            check_operations(part, now_us)
             if len(doubted) < _DOUBTS_MAX:
-                doubted |= dict.fromkeys(doubts(part, self._session.time.now_us))
-            if not early:
-                times = stated_times(part).items()
-                early = [*filter(None, (early_warning(*it, UNLESS_OLD) for it in times))]
+                doubted |= dict.fromkeys(doubts(part, now_us))
             await asyncio.sleep(0)
-        return [*islice(doubted, _DOUBTS_MAX), *early[:1]]
+        return [*islice(doubted, _DOUBTS_MAX)]
 
     async def _try_routes(self, comparison: Comparison, models: Sequence[Write]) -> None:
         """Simulates every step of the routes, and the first samples of each stage."""
@@ -132,19 +128,6 @@ class Simulations:
             except LedgerError as error:
                 if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
                     raise
-
-
-async def _doubts_of_samples(staging: Staging) -> list[Finding]:
-    """Returns the first few warnings about positions, and one about times, for the new samples."""
-    by_subject = dict[tuple[str, str], Finding]()
-    for key, series in staging.series.items():
-        for hour in staging.spool.outgoing(series.number) if series.is_doubtful else ():
-            for each in of_samples(key, hour.times_us, hour.values):
-                is_time = each.code == Code.TIME_DOUBTFUL
-                if is_time or len(by_subject) < _DOUBTS_MAX:
-                    by_subject.setdefault((each.code, "" if is_time else series.path), each)
-            await asyncio.sleep(0)
-    return [*by_subject.values()]
 
 
 def _refuse(comparison: Comparison, writes: Sequence[Write | Batch], rejection: Rejected) -> None:

@@ -18,10 +18,10 @@ from twinledger.client.importing.findings import Problems, cause_of, value_text
 from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.routes import Route
 from twinledger.client.importing.spool import Hour, Spool
-from twinledger.client.plans.doubts import of_samples
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
 from twinledger.client.samples import are_plain, sample_of
+from twinledger.client.sending.guards import check_samples
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import (
     ENTRIES_MAX,
@@ -51,8 +51,8 @@ from twinledger.exchange.tables.asking.remedies import Remedies
 from twinledger.exchange.temporary import TemporaryFolder
 from twinledger.files.user_files import errors_naming
 from twinledger.inputs.findings import Finding, Weight
-from twinledger.inputs.positions import check_positions
-from twinledger.inputs.times import SECONDS_OR_MILLISECONDS
+from twinledger.inputs.positions import degrees_of
+from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, UNSET_CLOCK_US
 from twinledger.ledger import escapes
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -94,8 +94,6 @@ class StagedSeries:
     name: str = ""
     fuller_names: dict[str, Affixes] = field(default_factory=dict)
     was_private: bool = False
-    is_doubtful: bool = False
-    """Whether one of its samples has an unlikely time or coordinate."""
     retentions: frozenset[int | None] = frozenset()
     """Those of its exported private samples, as in `SampleRun.keep_days`."""
     keep_days: int | None = None
@@ -327,7 +325,10 @@ class Staging:
                 self._refuse(Refusal(position, _cause_of_name(error), detail, cells), count)
                 self.accounts.add(Item.READINGS, Fate.REFUSED, count)
             return
-        if not (are_plain(run.times_us, run.values) and max(run.times_us) <= self._latest_us):
+        is_usual = are_plain(run.times_us, run.values) and not degrees_of(run.series)
+        if not (
+            is_usual and self._is_usual(min(run.times_us)) and self._is_usual(max(run.times_us))
+        ):
             run = self._valid_part(run)
         if run.lines:
             self._stage(key, run)
@@ -353,7 +354,6 @@ class Staging:
             series.fuller_names.update(run.fuller_names)
         series.is_from_ledger |= run.is_from_ledger
         series.was_private |= run.is_private
-        series.is_doubtful = series.is_doubtful or bool(of_samples(key, run.times_us, run.values))
         if run.is_private and run.keep_days not in series.retentions:
             series.retentions |= {run.keep_days}
         if not run.is_from_ledger:
@@ -364,6 +364,9 @@ class Staging:
         self.sample_count += len(run.lines)
         self.spool.stage(series.number, _by_hour(run, file))
 
+    def _is_usual(self, time_us: int) -> bool:
+        return UNSET_CLOCK_US.stop <= time_us <= self._latest_us
+
     def _valid_part(self, run: SampleRun) -> SampleRun:
         """Refuses the samples that no ledger takes, and returns the others."""
         valid = []
@@ -371,8 +374,8 @@ class Staging:
         for index, (time_us, value) in enumerate(zip(run.times_us, run.values, strict=True)):
             try:
                 # A long text series repeats a few words, and checking one takes microseconds.
-                if not (type(value) is str and value in texts and 0 <= time_us <= self._latest_us):
-                    self._check_sample(time_us, value)
+                if not (type(value) is str and value in texts and self._is_usual(time_us)):
+                    self._check_sample(run.series, time_us, value)
             except LedgerError as error:
                 self._refuse_sample(run, index, cause_of(error), error.detail)
                 continue
@@ -384,12 +387,12 @@ class Staging:
             valid.append(index)
         return run if len(valid) == len(run.lines) else _part(run, valid)
 
-    def _check_sample(self, time_us: int, value: Any) -> None:
+    def _check_sample(self, series: str, time_us: int, value: Any) -> None:
         # A reader knows the unit of its times, so one of early 1970 is what the file says.
         sample_of(0 if time_us in SECONDS_OR_MILLISECONDS else time_us, value)
         if type(value) in (list, dict):
             from_wire(to_message(value), self._limits)
-            check_positions(value)
+        check_samples(series, time_us, [value])
 
     def _refuse_sample(self, run: SampleRun, index: int, cause: str, detail: str) -> None:
         cells = sample_cells(run.twin, run.series, run.times_us[index], run.values[index])

@@ -6,10 +6,10 @@ from functools import lru_cache
 from typing import Final
 
 from twinledger.client.operations import Operation
-from twinledger.client.plans.doubts import degrees_of
 from twinledger.client.samples import batch_message, checked_samples, cut_into_batches
 from twinledger.client.wire import PropertyValue, batch_values, from_message, to_message
 from twinledger.inputs.fitting import NUMERIC, ResolvedModel, Slot
+from twinledger.inputs.positions import degrees_of
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import WIDEST_LIMITS

@@ -226,7 +226,7 @@ class Planner:
         dry_run: bool = False,
         is_backlog: bool = False,
     ) -> list[Finding]:
-        """Returns the findings about times and positions."""
+        """Returns the findings about times."""
         findings, has_times = list[Finding](), False
         for each in operations:
             kind = each.WhichOneof("kind")

@@ -16,7 +16,6 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.times import (
     BOTH_COUNT,
-    EARLY_1970_US,
     TwinKey,
     guarded_parts,
     replaced_times,
@@ -115,7 +114,7 @@ class TimeChecks:
         now_us = self._session.time.now_us
         for part, times_us in times.items():
             known = self._known.get(part) or self._known.setdefault(part, _Known())
-            if len(times_us) == 1 and times_us[0] > known.latest_us >= EARLY_1970_US.stop:
+            if len(times_us) == 1 and times_us[0] > known.latest_us >= 0:
                 texts[part] = None  # the next sample of a series
             else:
                 recent_us = () if part in guarded else known.recent_us

@@ -9,17 +9,13 @@ from twinledger.client.operations import Operation
 from twinledger.client.sending.plain_values import SERIES
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US
-from twinledger.segments.scans import least, surely_ascends
+from twinledger.segments.scans import surely_ascends
 from twinledger.twins.operations.exposure import path_of
 
 TwinKey: TypeAlias = tuple[str, str]
 """A twin's id, and a path that begins with its section."""
 
 BOTH_COUNT: Final = "A second sample for a time replaces nothing: both stay, and both count."
-EARLY_1970_US: Final = range(10**8, 365 * DAY_US)
-"""As microseconds: Unix times since 1973 in seconds or milliseconds, and 20270301080000."""
-WRONG_UNIT: Final = "Were seconds or milliseconds taken for microseconds?"
 _DATED: Final = frozenset({"update_twin", "create_twin", "put_content"})
 
 
@@ -63,17 +59,7 @@ def time_warning(
         code, text = "SAMPLE_REPEATED", _repeated(part, times_us, earlier_us)
     else:
         code, text = "VALUE_IS_LATE", _late(part, [max(earlier_us, default=times_us[0]), *times_us])
-    if text:
-        return Finding(code, text, twin=part[0], path=part[1])
-    return early_warning(part, times_us)
-
-
-def early_warning(part: TwinKey, times_us: Sequence[int], hint: str = WRONG_UNIT) -> Finding | None:
-    """Returns the warning for a time in 1970, which as a datetime may be meant."""
-    if least(times_us) not in EARLY_1970_US:
-        return None
-    text = f"{subject(part)} is dated in 1970. {hint}"
-    return Finding("TIME_DOUBTFUL", text, twin=part[0], path=part[1])
+    return Finding(code, text, twin=part[0], path=part[1]) if text else None
 
 
 def subject(part: TwinKey) -> str:

@@ -19,11 +19,13 @@ class Consent(NamedTuple):
         public: Its plain values are meant for every member, also where a path is or was private.
         allow_commands: Its old samples may make rules send commands and set desired values.
         ignore_rules: A series may be private although a rule reads it.
+        allow_implausible: Its times in 1970 are meant, and so are its latitudes and longitudes.
     """
 
     public: bool = False
     allow_commands: bool = False
     ignore_rules: bool = False
+    allow_implausible: bool = False
 
 
 NO_CONSENT: Final = Consent()
@@ -33,11 +35,23 @@ current_consent: Final = _consent.get
 
 
 def consenting(
-    public: bool = False, allow_commands: bool = False, ignore_rules: bool = False
+    public: bool = False,
+    allow_commands: bool = False,
+    ignore_rules: bool = False,
+    allow_implausible: bool = False,
 ) -> AbstractContextManager[None]:
     """Adds to the consent of the current call, for a block and the tasks that it starts."""
-    is_more = public or allow_commands or ignore_rules
-    return _added(Consent(public, allow_commands, ignore_rules)) if is_more else _UNCHANGED
+    if public or allow_commands or ignore_rules or allow_implausible:
+        return _added(Consent(public, allow_commands, ignore_rules, allow_implausible))
+    return _UNCHANGED
+
+
+def allow_implausible() -> AbstractContextManager[None]:
+    """Lets a `with` block write times in 1970, and latitudes and longitudes that are out of range.
+
+    It must enclose the whole of a batcher's block, and both the plan and the run of an import.
+    """
+    return consenting(allow_implausible=True)
 
 
 @contextmanager

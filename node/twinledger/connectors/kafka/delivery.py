@@ -69,7 +69,11 @@ class Delivery(RowCourier):
         self._counts["rejected"] += len(batch.faults)
         with (
             redirected(self._log_once),
-            consenting(options.public, ignore_rules=options.ignore_rules),
+            consenting(
+                options.public,
+                ignore_rules=options.ignore_rules,
+                allow_implausible=options.allow_implausible,
+            ),
         ):
             await self._ledger.linearize()  # else a twin that was just made would count as missing
             may_be_private = await has_private_series(self._writer.session)

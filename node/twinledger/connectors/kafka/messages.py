@@ -13,10 +13,9 @@ from twinledger.connectors.kafka.settings import PART, Settings, TopicMapping
 from twinledger.connectors.mapping.clocks import JUMP_US, Clocks, Series
 from twinledger.connectors.mapping.payloads import (
     content_of,
+    entries_of,
     is_absent,
-    looks_like_code,
     measurement_of,
-    numbered_entries,
     part_at,
     time_of,
     unreadable,
@@ -207,7 +206,7 @@ class Mapper:
             try:  # one bad value does not cost the message's others
                 if mapping.text not in contents:
                     contents[mapping.text] = _content(payload, mapping.text)
-                entries = numbered_entries(mapping, content := contents[mapping.text])
+                entries = entries_of(mapping, payload, content := contents[mapping.text])
             except LedgerError as error:
                 items.append((route, _fault(error, route, message, None, None), 0))
                 continue
@@ -215,8 +214,6 @@ class Mapper:
                 return [(route, Fault(unreadable(f"it has over {_READINGS_MAX:,} readings")), 0)]
             if mapping.optional and route.absences >= 0:
                 self._note_absence(route, has_value=bool(entries))
-            if route.is_bare and looks_like_code(payload, is_property=not mapping.series):
-                self._clocks.warnings.append(LedgerError(Code.NUMBER_AMBIGUOUS))
             for number, entry in entries:
                 try:
                     series = route.series_of(message, content, entry)

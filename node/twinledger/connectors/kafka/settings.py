@@ -14,6 +14,7 @@ from twinledger.connectors.mapping.settings import (
     PayloadMapping,
     RecordingSection,
     require_readers_kept,
+    with_profile_zone,
 )
 from twinledger.files.settings import (
     KAFKA_PREFIX,
@@ -160,4 +161,5 @@ def load(path: Path) -> Settings:
     """Reads a settings file, which the environment overrides, or raises CONFIG_INVALID."""
     settings = read_settings(path, Settings, setting_variables(KAFKA_PREFIX))
     require_readers_kept(path, KAFKA_PREFIX, "recording", settings.recording)
-    return settings
+    readings = with_profile_zone(settings.readings, settings.ledger)
+    return settings.model_copy(update={"readings": readings})

@@ -2,11 +2,12 @@
 
 import math
 import re
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from twinledger.connectors.mapping.clocks import Clocks, Series
 from twinledger.connectors.mapping.settings import PayloadMapping
-from twinledger.inputs.digits import PAYLOAD_CODE, VERSION
+from twinledger.connectors.readings import NUMBER_OR_TEXT
+from twinledger.inputs.digits import is_in_doubt, number_in
 from twinledger.inputs.numbers import DEVICE, DOUBLES, read_number
 from twinledger.inputs.times import counted_ns, microseconds, read_iso
 from twinledger.inputs.values import read_value
@@ -24,6 +25,12 @@ _NOT_FINITE: Final = re.compile(
     rf"{_STRING}|([-+]?\b(?:nan|inf|infinity)\b)", re.IGNORECASE | re.DOTALL
 )
 _NUMBER: Final = re.compile(rf"{_STRING}|(-?[0-9][0-9.eE+-]*)", re.DOTALL)
+
+
+class _InDoubt(NamedTuple):
+    """A bare payload that may be a number or a text, such as 0071 or 12,5."""
+
+    text: str
 
 
 def content_of(payload: bytes, *, as_text: bool = False) -> Any:
@@ -55,13 +62,13 @@ def content_of(payload: bytes, *, as_text: bool = False) -> Any:
     return read_value(text) if number is None else number
 
 
-def looks_like_code(payload: bytes, *, is_property: bool = False) -> bool:
-    """Returns whether a payload is read as a number though it may be none: 0071, or 4E21.
-
-    For a property, so may 1.10. Sensors pad their samples like that all the time.
-    """
-    text = payload.strip().decode("latin-1")
-    return bool(PAYLOAD_CODE.fullmatch(text) or (is_property and VERSION.fullmatch(text)))
+def entries_of(mapping: PayloadMapping, payload: bytes, content: Any) -> list[tuple[int, Any]]:
+    """Does as `numbered_entries`, but keeps the digits of a bare payload that is in doubt."""
+    if mapping.is_bare() and not isinstance(content, dict | list):
+        text = payload.decode("utf-8-sig").strip()
+        if is_in_doubt(text, content, is_measured=bool(mapping.series)):
+            return [(0, _InDoubt(text))]
+    return numbered_entries(mapping, content)
 
 
 def numbered_entries(mapping: PayloadMapping, content: Any) -> list[tuple[int, Any]]:
@@ -93,6 +100,10 @@ def measurement_of(
     Raises:
         LedgerError: PAYLOAD_UNREADABLE, or the error of a value that no ledger takes.
     """
+    if isinstance(entry, _InDoubt):
+        if mapping.unit:  # only a number has one
+            return arrival_us, _number(entry.text), mapping.unit
+        return arrival_us, entry.text, NUMBER_OR_TEXT
     value = part_at(entry, mapping.value_at)
     if isinstance(value, float) and not math.isfinite(value):
         raise LedgerError(Code.NOT_FINITE, mapping.value_at or "the payload")
@@ -161,7 +172,9 @@ def _number(value: object) -> float:
         return value
     if not isinstance(value, str):
         raise unreadable("its value is not a number")
-    if (number := read_number(value, DOUBLES)) is None:
+    if (number := read_number(value, DOUBLES)) is not None:
+        return number
+    if "," not in value or (number := number_in(value)) is None:
         raise unreadable(f"{excerpt(value)} is not a number")
     return number
 
@@ -169,14 +182,21 @@ def _number(value: object) -> float:
 def time_of(
     time: Any, mapping: PayloadMapping, series: Series, arrival_us: int, clocks: Clocks
 ) -> int:
-    """Returns the microseconds of a time in a payload, or raises PAYLOAD_UNREADABLE."""
-    try:
-        if isinstance(time, str) and not mapping.time_unit and not time.lstrip("-").isdecimal():
+    """Returns the microseconds of a time in a payload.
+
+    Raises:
+        LedgerError: PAYLOAD_UNREADABLE, or as `Clocks.local_time_us`.
+    """
+    if isinstance(time, str) and not mapping.time_unit and not time.lstrip("-").isdecimal():
+        try:
             if (stated := read_iso(time)).tzinfo is not None:
                 return microseconds(stated)
             return clocks.local_time_us(series, stated, mapping.time_zone, arrival_us)
+        except ValueError, OverflowError:
+            raise unreadable(f"{excerpt(time)} is not a time") from None
+    try:
         number = json_form.parse(time) if isinstance(time, str) else time
-    except ValueError, OverflowError, LedgerError:
+    except LedgerError:
         raise unreadable(f"{excerpt(time)} is not a time") from None
     if type(number) not in (int, float) or not abs(number) < _NUMBER_MAX:
         raise unreadable(f"it has no time at {mapping.time_at}")

@@ -6,7 +6,7 @@ from contextlib import aclosing
 from twinledger.client import Ledger
 from twinledger.connectors.fitting import model_unit
 from twinledger.connectors.mapping.settings import PayloadMapping, RecordingSection
-from twinledger.inputs.units import to_model
+from twinledger.inputs.units import check_unit
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 
@@ -31,5 +31,5 @@ async def destination_remark(ledger: Ledger, mapping: PayloadMapping) -> str:
                 raise LedgerError(Code.TWIN_NOT_FOUND, f"none fits {mapping.twin}")
         return f"goes to {name} of {mapping.twin}; each twin is checked with its first reading"
     unit = await model_unit(ledger, escape_twin_id(mapping.twin), escape_path(name))
-    to_model(mapping.unit or "", unit)
+    check_unit(escape_path(name), mapping.unit or "", unit)
     return f"goes to {name} of {mapping.twin}" + (f", in {unit}" if unit else "")

@@ -17,6 +17,7 @@ from pydantic import (
 )
 
 from twinledger.connectors.readings import Reading
+from twinledger.credentials.profile import Profile
 from twinledger.files.settings import (
     KAFKA_PREFIX,
     MQTT_PREFIX,
@@ -30,7 +31,7 @@ from twinledger.inputs.unit_names import unit_named
 from twinledger.inputs.zones import DEVICE, read_zone
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 
 
@@ -152,6 +153,21 @@ class PayloadMapping(Destination):
         return self
 
 
+def with_profile_zone[Mapped: PayloadMapping](
+    mappings: Iterable[Mapped], ledger: LedgerSection
+) -> tuple[Mapped, ...]:
+    """Returns mappings in which the profile's zone stands in for a missing `time_zone`."""
+    zone = None
+    with suppress_codes(Code.CONFIG_INVALID):  # whatever connects with the profile reports that
+        zone = Profile.load(ledger.profile).time_zone
+    return tuple(
+        each.model_copy(update={"time_zone": zone})
+        if zone and each.time_at and not (each.time_unit or each.time_zone)
+        else each
+        for each in mappings
+    )
+
+
 class RecordingSection(_WithReaders):
     """The options with which readings are sent."""
 
@@ -160,6 +176,7 @@ class RecordingSection(_WithReaders):
     public: bool = False
     copies: int = Field(default=0, ge=0, le=32)
     ignore_rules: bool = False
+    allow_implausible: bool = False
 
     def check_properties(self, mappings: Iterable[Destination]) -> None:
         """Raises ValueError if readers apply to the mapping of a property."""

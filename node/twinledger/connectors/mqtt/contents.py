@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from twinledger.connectors import Reading, Unusable
 from twinledger.connectors.mapping.clocks import Clocks
-from twinledger.connectors.mapping.payloads import content_of, numbered_entries
+from twinledger.connectors.mapping.payloads import content_of, entries_of
 from twinledger.connectors.mqtt.payloads import reading_of, sparkplug_error
 from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
 from twinledger.connectors.mqtt.topics import fill, names_in
@@ -71,12 +71,11 @@ def shares_of(
         try:
             if mapping.text not in contents:
                 contents[mapping.text] = content_of(payload, as_text=mapping.text)
-            entries = numbered_entries(mapping, contents[mapping.text])
+            entries = entries_of(mapping, payload, contents[mapping.text])
         except LedgerError as error:
             shares.append(Share(match, None, [sparkplug_error(topic) or error]))
             continue
         readings, errors = {}, []
-        clocks.begin_message()
         for index, entry in entries:
             try:
                 time_us = arrival_us + index
@@ -166,7 +165,7 @@ def without_value(error: LedgerError) -> LedgerError:
     """Returns an error that quotes no value of its message."""
     if error.detail.endswith(" is not a number"):
         return LedgerError(error.code, "the value is not a number")
-    is_quoted = error.code in (Code.NUMBER_AMBIGUOUS, Code.BAD_VALUE, Code.SAMPLE_TOO_LARGE)
+    is_quoted = error.code in (Code.BAD_VALUE, Code.SAMPLE_TOO_LARGE)
     return LedgerError(error.code) if is_quoted else error
 
 

@@ -28,13 +28,13 @@ from twinledger.connectors.mqtt.contents import (
     without_value,
 )
 from twinledger.connectors.mqtt.origins import digest_of
-from twinledger.connectors.mqtt.payloads import answer_of, content_of, looks_like_code
+from twinledger.connectors.mqtt.payloads import answer_of, content_of
 from twinledger.connectors.mqtt.session import WINDOW, Message, Session
 from twinledger.connectors.mqtt.settings import Settings
 from twinledger.inputs.times import stated_microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_prefix, escape_twin_id
-from twinledger.ledger.untrusted import excerpt, shortened
+from twinledger.ledger.untrusted import shortened
 
 _Item = Reading | Answer | Unusable
 
@@ -254,15 +254,11 @@ class Intake:
             items += self._readings(share, message, arrival_us)
             errors += share.errors
         self.counts["unreadable" if errors else "stored" if items else "empty"] += 1
-        doubts = []
-        bare = (each for each, _ in matches if each.is_bare())
-        if any(looks_like_code(payload, is_property=not each.series) for each in bare):
-            doubts.append(LedgerError(Code.NUMBER_AMBIGUOUS, excerpt(payload.decode())))
-        if (errors or doubts) and self._may_be_private(matches):
-            errors, doubts = [*map(without_value, errors)], [*map(without_value, doubts)]
+        if errors and self._may_be_private(matches):
+            errors = [*map(without_value, errors)]
         if errors:
             items.append(unusable_of(topic, payload, arrival_us, errors[0], shares))
-        self._note_problems(message, errors + doubts)
+        self._note_problems(message, errors)
         return items
 
     def _may_be_private(self, matches: Sequence[Match]) -> bool:

@@ -8,7 +8,6 @@ from twinledger.connectors import Answer, Kind, Reading
 from twinledger.connectors.mapping.clocks import Clocks
 from twinledger.connectors.mapping.payloads import (
     content_of,
-    looks_like_code,
     measurement_of,
     part_at,
     unreadable,
@@ -21,7 +20,6 @@ from twinledger.ledger.errors import LedgerError
 __all__ = [
     "answer_of",
     "content_of",
-    "looks_like_code",
     "reading_of",
     "sparkplug_error",
 ]

@@ -11,6 +11,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from twinledger.client import Identity, connect
 from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
 from twinledger.connectors import Outbox, Problem
+from twinledger.connectors.mapping.restating import restated
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.mqtt.contents import reread
 from twinledger.connectors.mqtt.intake import Intake, confirmed_digests
@@ -38,26 +39,34 @@ _STEADY_SECONDS: Final = 5.0
 
 
 class _MappedOutbox(Outbox):
-    """An outbox that knows which series and properties come from bare payloads."""
+    """An outbox that knows what the mappings say of its series and properties."""
 
     def __init__(self, mappings: Sequence[ReadingMapping], file: Path, **options: Any) -> None:
         super().__init__(file, **options)
-        self._bare = [each for each in mappings if each.is_bare()]
-        self._is_bare = lru_cache(maxsize=65_536)(self._has_bare_mapping)
+        self._mappings = mappings
+        self._sources = lru_cache(maxsize=65_536)(self._mappings_of)
 
     def _is_untyped(self, row: Row, /) -> bool:
-        return row.kind != Kind.ANSWER and self._is_bare(row.kind, row.twin, row.name)
+        return any(each.is_bare() for each in self._sources(row.kind, row.twin, row.name))
+
+    def _restated(self, row: Row, /) -> Row:
+        sources = self._sources(row.kind, row.twin, row.name)
+        return restated(row, sources[0]) if len(sources) == 1 else row
 
     def _telling_marks(self, _gone: object, /) -> dict[str, bytes]:
         return {key: self._marks[key] for key in confirmed_digests(self, self._marks)}
 
-    def _has_bare_mapping(self, kind: str, twin_id: str, path: str) -> bool:
+    def _mappings_of(self, kind: str, twin_id: str, path: str) -> list[ReadingMapping]:
+        """Returns the mappings from which a row may have come."""
+        if kind == Kind.ANSWER:
+            return []
         twin, name = twin_name(twin_id), path_name(path)
-        return any(
-            can_give((each.series if kind == Kind.SAMPLE else each.property) or "", name)
-            for each in self._bare
+        return [
+            each
+            for each in self._mappings
             if can_give(each.twin, twin)
-        )
+            if can_give((each.series if kind == Kind.SAMPLE else each.property) or "", name)
+        ]
 
 
 async def run(

@@ -20,6 +20,7 @@ from twinledger.connectors.mapping.settings import (
     OutboxSection,
     PayloadMapping,
     require_readers_kept,
+    with_profile_zone,
 )
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
 from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
@@ -178,4 +179,5 @@ def load(path: Path) -> Settings:
     """
     settings = read_settings(path, Settings, setting_variables(MQTT_PREFIX))
     require_readers_kept(path, MQTT_PREFIX, "outbox", settings.outbox)
-    return settings
+    readings = with_profile_zone(settings.readings, settings.ledger)
+    return settings.model_copy(update={"readings": readings})

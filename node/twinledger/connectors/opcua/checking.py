@@ -23,7 +23,7 @@ from twinledger.connectors.opcua.subscription import Subscription
 from twinledger.connectors.opcua.values import change_of, lasting_error
 from twinledger.connectors.opcua.variables import Variable
 from twinledger.files import platform
-from twinledger.inputs.units import to_model
+from twinledger.inputs.units import check_unit
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import first_few
 from twinledger.proofs.wording.phrases import plural
@@ -99,7 +99,7 @@ async def _check_twins(
         variable = each.variable
         variable.stored_unit = each.noted_unit
         try:
-            to_model(variable.unit, each.model_unit)
+            check_unit(variable.name, variable.unit, each.model_unit)
         except LedgerError as error:
             faults[variable] = error
         if variable.unit and variable.has_other_unit and not each.takes_unit():

@@ -117,7 +117,7 @@ class Destination:
                 variable.kind, variable.twin, variable.name, 0, encode(value), 0, variable.unit
             )
             with suppress_codes(Code.UNIT_MISMATCH, Code.MODEL_VIOLATION):
-                row = fitted(row, self.model, lambda _doubt: None, is_untyped=False)
+                row = fitted(row, self.model, is_untyped=False)
                 return self.model.fit(SLOTS[variable.kind], variable.name, decode(row.value))
         return value
 

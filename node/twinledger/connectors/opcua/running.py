@@ -4,13 +4,15 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Final, NoReturn
+from pathlib import Path
+from typing import Any, Final, NoReturn
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from twinledger.client import Identity
 from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.connectors import Outbox, Problem
+from twinledger.connectors.mapping.restating import restated
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.opcua.backfill import History
 from twinledger.connectors.opcua.destinations import (
@@ -22,11 +24,12 @@ from twinledger.connectors.opcua.destinations import (
 )
 from twinledger.connectors.opcua.intake import Intake
 from twinledger.connectors.opcua.session import Session, open_session
-from twinledger.connectors.opcua.settings import Settings
+from twinledger.connectors.opcua.settings import Settings, VariableMapping
 from twinledger.connectors.opcua.subscription import Subscription
 from twinledger.connectors.opcua.variables import Variable, erased_digests
 from twinledger.connectors.private_table import Series
 from twinledger.connectors.problems import OTHERS
+from twinledger.connectors.readings import Row
 from twinledger.files import platform
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import Code, LedgerError
@@ -60,6 +63,14 @@ _logger = logging.getLogger(__name__)
 
 
 class _Outbox(Outbox):
+    def __init__(self, mappings: Iterable[VariableMapping], file: Path, **options: Any) -> None:
+        super().__init__(file, **options)
+        self._with_unit = {each.row().subject: each for each in mappings if each.unit}
+
+    def _restated(self, row: Row, /) -> Row:
+        mapping = self._with_unit.get(row.subject)
+        return restated(row, mapping) if mapping else row
+
     def _telling_marks(self, gone: Mapping[Series, Iterable[range]], /) -> dict[str, bytes]:
         return erased_digests(self._marks, gone)
 
@@ -77,6 +88,7 @@ async def run(
     """
     import_deferred()
     outbox = _Outbox(
+        settings.variables,
         settings.outbox.file,
         profile=settings.ledger.profile,
         identity=identity,

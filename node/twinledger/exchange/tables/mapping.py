@@ -91,6 +91,8 @@ class TableMapping:
     label: tuple[str, ...] = ()
     sum: tuple[str, ...] = ()
     totals: str | None = None
+    profile_zone: str = ""
+    """No option: the zone of the profile. Unlike `zone`, it yields to what a table states."""
 
     @classmethod
     def of(cls, options: Mapping[str, object]) -> "TableMapping":
@@ -203,7 +205,9 @@ class TableMapping:
         return {key: value for key, value in values.items() if value != _DEFAULTS[key]}
 
 
-_DEFAULTS: Final = {each.name: each.default for each in fields(TableMapping)}
+_DEFAULTS: Final = {
+    each.name: each.default for each in fields(TableMapping) if each.name != "profile_zone"
+}
 TABLE_OPTIONS: Final = frozenset(_DEFAULTS)
 
 

@@ -12,17 +12,14 @@ from twinledger.exchange.tables.cells import (
     is_marked_as_text,
 )
 from twinledger.exchange.tables.table import Table, argument, quoted
-from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
+from twinledger.inputs.digits import CELLS_MIN, PADDED, REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.numerals import CURRENCIES, PREFIXED, Numeral, numeral_of
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion
-from twinledger.ledger.patterns import lazy_pattern
 
 PHRASES_MIN: Final = 12
 """So many different phrases are remarks, and not a historian's words for faults."""
 _UNITS_KEPT: Final = 9
-_CELLS_MIN: Final = 4
-_PADDED: Final = lazy_pattern(r"0\d\d?|0+")
 _DIGITS_MAX: Final = 15
 
 
@@ -122,7 +119,7 @@ class TypeRules:
         code = REGISTER_CODE if self._style is Style.REGISTER else SAMPLE_CODE
         if not numeral.unit and code.fullmatch(digits + numeral.exponent):
             survey.code = survey.code or example
-            survey.has_long_code |= not _PADDED.fullmatch(digits + numeral.exponent)
+            survey.has_long_code |= not PADDED.fullmatch(digits + numeral.exponent)
         if self._style is Style.REGISTER and not numeral.unit and VERSION.fullmatch(digits):
             survey.version = survey.version or example
 
@@ -290,11 +287,11 @@ class TypeRules:
 def _is_padded(survey: Survey) -> bool:
     """Loggers pad short numbers, such as a direction of 045."""
     may_be_codes = survey.has_long_code or survey.counts[Kind.WORD] or survey.units  # as 07 and AB
-    return not may_be_codes and survey.counts[Kind.NUMBER] >= _CELLS_MIN
+    return not may_be_codes and survey.counts[Kind.NUMBER] >= CELLS_MIN
 
 
 def _is_serial(subject: Subject, survey: Survey) -> bool:
-    is_constant = len(survey.spellings) == 1 and survey.counts.total() >= _CELLS_MIN
+    is_constant = len(survey.spellings) == 1 and survey.counts.total() >= CELLS_MIN
     return is_constant and survey.has_long_code and not subject.is_quantity
 
 

@@ -150,7 +150,7 @@ CONNECTORS: dict[Code, Entry] = {
         STATE,
     ),
     Code.TIME_DOUBTFUL: Entry(
-        "A reading was recorded, though its time is late, repeated or in 1970",
+        "A reading was recorded, though its time is late or repeated",
         "Check the device's clock, and that only one connector sends its readings. Record values "
         "that may arrive late as a series.",
         STATE,
@@ -200,19 +200,21 @@ CONNECTORS: dict[Code, Entry] = {
         STATE,
     ),
     Code.TIME_ZONE_MISSING: Entry(
-        "A time names no zone, and is recorded as UTC",
-        "Set the topic's time_zone to that of the device's clock, such as Europe/Berlin or UTC.",
+        "A message is set aside, because its time names no zone",
+        "Set the topic's time_zone, or the profile's zone, to that of the device's clock, such as "
+        "Europe/Berlin or UTC. Then restart the connector, and retry what it has set aside.",
         STATE,
     ),
     Code.TIME_AMBIGUOUS: Entry(
-        "A local time falls into a change of the clocks, and may be recorded an hour off",
-        "Have the device send UTC, or its offset with each time.",
+        "A message is set aside, because the clocks skip or repeat its local time",
+        "Have the device send UTC, or its offset with each time. If you know the offset of such "
+        "messages, retry them with that as the topic's time_zone, such as +01:00.",
         STATE,
     ),
     Code.NUMBER_AMBIGUOUS: Entry(
-        "A payload looks like a code, and is read as a number",
-        "Set the topic's text = true to keep it as it is written, or numeric = true if it is a "
-        "number.",
+        "A value may be a number or a text, and no model says which",
+        "For a connector, set the topic's text = true to keep it as it is written, or numeric = "
+        "true if it is a number. Then restart the connector, and retry what it has set aside.",
         STATE,
     ),
     # Kafka.

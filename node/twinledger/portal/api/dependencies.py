@@ -24,7 +24,7 @@ from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.portal.web.principals import identity_of, mirror_of
 
-_TIME: Final = "ISO 8601 (UTC unless it has a zone), microseconds since 1970, or such as `now-2h`."
+_TIME: Final = "ISO 8601 with a zone, microseconds since 1970, or such as `now-2h`."
 _NOT_CONDITIONS: Final = frozenset(
     {"at", "time", "from", "to", "every", "sort", "columns", "limit", "after", "format", "proof"}
     | {"offset", "page", "order", "prefix", "downstream", "upstream", "names", "max_depth"}
@@ -149,11 +149,12 @@ def _check_times(request: Request) -> None:
             detail = f"{name}: {text} lies in 1970; in microseconds write {text.ljust(16, '0')}"
             raise LedgerError(Code.BAD_REQUEST, detail)
         if _COMPACT_DATE.fullmatch(text):
-            detail = f"{name}: as microseconds {text} lies in 1970; write a date like 2027-03-01"
+            detail = f"{name}: as microseconds {text} lies in 1970; write it like 2027-03-01T00:00Z"
             raise LedgerError(Code.BAD_REQUEST, detail)
-    from_us, to_us = (time_of(name, parameters.get(name)) for name in ("from", "to"))
-    if from_us is not None and to_us is not None and from_us > to_us and "tz" not in parameters:
-        raise LedgerError(Code.BAD_REQUEST, "from is later than to")
+    if "tz" not in _declared(request.scope["route"].dependant):  # else the route reads them in it
+        from_us, to_us = (time_of(name, parameters.get(name)) for name in ("from", "to"))
+        if from_us is not None and to_us is not None and from_us > to_us:
+            raise LedgerError(Code.BAD_REQUEST, "from is later than to")
 
 
 def _undeclared(request: Request) -> list[tuple[str, str]]:
@@ -258,17 +259,18 @@ Time = Annotated[
     ),
 ]
 From = Annotated[
-    str | None, Query(alias="from", description=f"The beginning. {_TIME}", examples=["2027-03-01"])
+    str | None,
+    Query(alias="from", description=f"The beginning. {_TIME}", examples=["2027-03-01T00:00Z"]),
 ]
 To = Annotated[
-    str | None, Query(description="The end, which is excluded.", examples=["2027-03-02"])
+    str | None, Query(description="The end, which is excluded.", examples=["2027-03-02T00:00Z"])
 ]
 Since = Annotated[
     str,
     Query(
         description="The beginning, by the readings' own times and not by when they were recorded."
         f" {_TIME}",
-        examples=["2025-01-01"],
+        examples=["2025-01-01T00:00Z"],
     ),
 ]
 Until = Annotated[str | None, Query(description="The end by the same clock, which is excluded.")]

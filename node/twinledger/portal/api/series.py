@@ -12,11 +12,12 @@ from fastapi import APIRouter, Depends, Path, Query, Response
 from twinledger.client import Proof
 from twinledger.inputs.durations import FROM_NOW
 from twinledger.inputs.steps import Steps, check_hours, hour_bound
-from twinledger.inputs.times import iso_time
+from twinledger.inputs.times import iso_time, wall_time
 from twinledger.inputs.zones import local_microseconds, local_text, offset_us, zone_name, zone_named
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filtering import filters
@@ -117,13 +118,15 @@ def _zone(tz: str | None) -> tzinfo:
     return UTC if tz is None else zone_named(tz)
 
 
-def _time(name: str, text: str | None, zone: tzinfo) -> int | None:
-    time_us, written = time_of(name, text), iso_time(text or "")
-    return time_us if written is None else local_microseconds(written, zone)
+def _time(name: str, text: str | None, tz: str | None) -> int | None:
+    if tz is None and text and wall_time(text):
+        detail = f"{name}: {excerpt(text)} has no zone; name it, as in tz=Europe/Berlin or tz=UTC"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return time_of(name, text, _zone(tz))
 
 
-def _period(start: str | None, to: str | None, zone: tzinfo) -> tuple[int | None, int | None]:
-    from_us, to_us = _time("from", start, zone), _time("to", to, zone)
+def _period(start: str | None, to: str | None, tz: str | None) -> tuple[int | None, int | None]:
+    from_us, to_us = _time("from", start, tz), _time("to", to, tz)
     if from_us is not None and to_us is not None and from_us > to_us:
         raise LedgerError(Code.BAD_REQUEST, "from is later than to")
     return from_us, to_us
@@ -217,8 +220,7 @@ async def list_samples(
     at: At = None,
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""
-    zone = _zone(tz)
-    from_us, to_us = _period(start, to, zone)
+    from_us, to_us = _period(start, to, tz)
     stem, kind = f"{twin}-{path}", _counter_kind(counter_kind, increase=increase)
     if order == "recorded":
         if any((every, to_unit, increase, all_columns, at)):
@@ -303,7 +305,7 @@ async def list_corrections(
 
     You get those of the series that you may read. `from` and `to` are times of samples.
     """
-    period = Period.of(*_period(start, to, UTC))
+    period = Period.of(time_of("from", start), time_of("to", to))
     ends = zip(("from", "to"), (start, to), period, strict=True)
     asker = replace(
         asker, pinned={name: us for name, text, us in ends if FROM_NOW.fullmatch(text or "")}
@@ -328,11 +330,11 @@ async def get_totals(
         Query(
             alias="from",
             description="A full hour of UTC or of `tz`. With `now-2h` it grows to whole hours.",
-            examples=["2027-03-01"],
+            examples=["2027-03-01T00:00Z"],
         ),
     ],
     to: Annotated[
-        str, Query(description="A later one, excluded.", examples=["2027-03-02"])
+        str, Query(description="A later one, excluded.", examples=["2027-03-02T00:00Z"])
     ] = "now",
     hourly: Annotated[
         bool, Query(description="List every hour, so that samples can be checked against a proof.")
@@ -350,8 +352,8 @@ async def get_totals(
     `held_by` and `owned_by` cut those hours exactly where the twin changed hands.
     """
     zone, holding = _zone(tz), Holding.of(held_by, owned_by)
-    from_us = hour_bound(start, _time("from", start, zone) or 0, is_end=False)
-    to_us = hour_bound(to, _time("to", to, zone) or 0, is_end=True)
+    from_us = hour_bound(start, _time("from", start, tz) or 0, is_end=False)
+    to_us = hour_bound(to, _time("to", to, tz) or 0, is_end=True)
     bounds = (each for each in (from_us, to_us) if each % HOUR_US)
     if from_us >= to_us or any((each + offset_us(each, zone)) % HOUR_US for each in bounds):
         check_range(from_us, to_us)
@@ -435,7 +437,7 @@ async def rank_twins(
             warnings += [f"For its other meaning, write twin:{name}=."] * (name in holders.given)
     holding = Holding.of(**{name: given[name] for name in holders.given} | holders.certain)
     unit = units.parse_unit(given["to_unit"])
-    from_us, to_us = _period(start, to, _zone(given["tz"]))
+    from_us, to_us = _period(start, to, given["tz"])
     result = await asker.ask_at(
         at,
         held_ranking.rank,

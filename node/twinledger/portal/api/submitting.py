@@ -27,6 +27,7 @@ from twinledger.client.internal.writing import (
     check_operations,
     check_size,
     check_stated_times,
+    consenting,
     doubts,
     labels_of,
     writer_of,
@@ -123,6 +124,12 @@ async def post_transaction(
             " Without it, any open alarm stops a hand-over, and a sale warns of it."
         ),
     ] = None,
+    allow_implausible: Annotated[
+        bool,
+        Query(
+            description="Record a time in 1970, or a latitude or longitude that is out of range."
+        ),
+    ] = False,
 ) -> Response:
     """Sends a transaction that you have signed.
 
@@ -140,7 +147,8 @@ async def post_transaction(
         access_log.note(asker.request.scope, transaction=transaction.id.hex(), **subjects)
         ledger = await mirror.follower.ledger()
         checking = partial(_check_with_mirror, asker, authors, operations, read_seen(seen))
-        alarms = await _guard(ledger, transaction, operations, checking)
+        with consenting(allow_implausible=allow_implausible):
+            alarms = await _guard(ledger, transaction, operations, checking)
         warnings, height = await _warnings(asker, operations)
         warnings += tuple(alarms)
         warnings += tuple(await asyncio.to_thread(doubts, operations, ledger.now_us))

@@ -1,8 +1,8 @@
 """The parameters `from` and `to` of a page, and their fields, in the viewer's time zone."""
 
-from twinledger.inputs.times import iso_time
-from twinledger.inputs.zones import local_microseconds, zone_named
+from twinledger.inputs.zones import zone_named
 from twinledger.ledger.limits import MINUTE_US
+from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
@@ -13,8 +13,8 @@ def bound_us(visit: Visit, name: str) -> int | None:
 
     The form sends its zone as `tz`, so that its address means the same period to everybody.
     """
-    written, zone = iso_time(visit.parameter(name)), zone_named(visit.parameter("tz", "UTC"))
-    return visit.time(name) if written is None else local_microseconds(written, zone)
+    tz = visit.parameter("tz")
+    return time_of(name, visit.parameter(name) or None, zone_named(tz) if tz else None)
 
 
 class PeriodFields:

@@ -48,7 +48,9 @@ def test_invented_twins_wait_for_healthy_series_and_are_set_aside_together(
             outbox.problems._on_problem = lambda _: recorded.append(outbox.status().recorded)
             monkeypatch.setattr(outbox._store, "reject", reject := Mock(wraps=outbox._store.reject))
             invented = [Reading(f"pump-x{n}", "flow", START_US, 1, kind) for n in range(300)]
-            await outbox.put([*invented, Reading(new, "flow", 1, 1, kind), *flow(known, [1])])
+            await outbox.put(
+                [*invented, Reading(new, "flow", START_US, 1, kind), *flow(known, [1])]
+            )
             await outbox.flush()
             assert recorded[0] == 2, "the healthy series came after an invented one"
             assert (outbox.status().recorded, outbox.status().rejected) == (3, 300)

@@ -50,7 +50,7 @@ def test_a_twin_that_was_created_a_moment_ago_is_not_taken_for_missing(plant, tm
     asyncio.run(run())
 
 
-def test_a_reading_is_converted_for_the_model_that_its_twin_has_now(plant, tmp_path, caplog):
+def test_a_reading_is_converted_for_the_model_that_its_twin_has_now(plant, tmp_path):
     async def run() -> list[object]:
         async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
             twin, stored = await plant.new_twin(ledger), []
@@ -61,14 +61,16 @@ def test_a_reading_is_converted_for_the_model_that_its_twin_has_now(plant, tmp_p
                 with warnings.catch_warnings(action="ignore"):
                     await ledger.twins.migrate(twin, name, set={"dT": 0, "lift": 0})
                 reading = Reading(twin, "dT", ledger.now_us, 9, Kind.PROPERTY, "°F")
-                await outbox.put([reading, replace(reading, name="lift", value=212)])
+                lift = replace(reading, name="lift")
+                await outbox.put([reading, replace(lift, value=212, unit="abs °F"), lift])
                 await outbox.flush()
                 await ledger.linearize()
                 stored += [each.value for each in (await ledger.twins.get(twin)).properties]
+            assert Code.UNIT_MISMATCH in [each.code for each in plant.problems]
+            assert outbox.status().rejected == 2
             return stored
 
     assert asyncio.run(run()) == [5, 373.15, 5, 100]
-    assert caplog.text.count("lift is converted as a temperature") == 1
 
 
 def test_a_node_that_invents_a_receipt_cannot_have_readings_deleted(plant, tmp_path, monkeypatch):
@@ -222,13 +224,13 @@ def test_a_flood_of_missing_twins_leaves_few_rejected_transactions(plant, tmp_pa
     asyncio.run(run())
 
 
-def test_a_doubtful_position_is_logged_once(plant, tmp_path, caplog):
+def test_an_impossible_position_is_set_aside(plant, tmp_path):
     async def run() -> None:
         async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
             twin = await plant.new_twin(ledger)
-            for number in range(2):
-                await outbox.put([Reading(twin, "latitude", START_US + number, 151 + number)])
-                await outbox.flush()
+            await outbox.put(Reading(twin, "latitude", START_US + n, n) for n in (51, 151))
+            await outbox.flush()
+            assert await values(ledger, twin, "latitude") == [51]
 
     asyncio.run(run())
-    assert caplog.text.count("is no latitude") == 1
+    assert [each.code for each in plant.problems] == [Code.BAD_VALUE]

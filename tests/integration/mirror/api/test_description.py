@@ -27,7 +27,7 @@ MODEL = {
     "@type": "Interface",
     "contents": [{"@type": "Property", "name": "open", "schema": "boolean"}],
 }
-DAY = "from=2025-01-01&to=2025-01-02"
+DAY = "from=2025-01-01T00:00Z&to=2025-01-02T00:00Z"
 POSTED = {"check_rule", "try_rule"}
 RULE = 'rule low-flow for twin "pump-7" when telemetry.flow < 2 then raise low(1) send go within 1m'
 NO_JSON = {"stream_updates", "post_transaction", "get_file"}
@@ -118,7 +118,7 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "get_time_out_of_range": ["/rules/utility/low-flow/time-out-of-range"],
         "list_episodes": [f"{twin}/episodes/utility/low-flow"],
         "check_rule": ["/rules/check"],
-        "try_rule": ["/rules/try?since=2025-01-01"],
+        "try_rule": ["/rules/try?since=2025-01-01T00:00Z"],
         "get_evidence": [f"{twin}/evidence?values=flow&proof=true"],
         "list_predictors": [f"{twin}/predictors"],
         "get_score": [f"{twin}.flow/score"],

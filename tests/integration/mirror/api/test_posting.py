@@ -5,7 +5,7 @@ import pytest
 from tests.support.execution.ruling import adopted
 from tests.support.mirror.rig import BYTES, Rig, post, restricted
 from tests.support.twins.build import model
-from twinledger.client import LedgerWarning
+from twinledger.client import allow_implausible
 from twinledger.client import operations as op
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.ledger.json_form import to_json
@@ -71,9 +71,15 @@ def test_what_the_sdk_would_not_sign_is_refused_unless_it_is_in_a_block(rig: Rig
     for time_us, code in ((10**18, "BAD_SAMPLE_TIME"), (1_700_000_000, "BAD_REQUEST")):
         creation.create_twin.observed_at_us = time_us
         assert post(rig, rig.node.transaction(creation)).json()["code"] == code
-    with pytest.warns(LedgerWarning, match="1970"):
+    with allow_implausible():
         rig.ledger.send(signed := rig.ledger.sign(creation))
     assert post(rig, signed.raw).status_code == 200
+
+
+def test_a_signed_latitude_that_is_out_of_range_is_sent_only_if_it_is_meant(rig: Rig):
+    signed = rig.node.transaction(op.create_twin("s-swapped", set={"lat": 151}))
+    assert post(rig, signed).json()["code"] == "BAD_VALUE"
+    assert post(rig, signed, allow_implausible="true").status_code == 200
 
 
 def test_without_waiting_the_answer_says_only_that_the_node_has_it(rig: Rig):

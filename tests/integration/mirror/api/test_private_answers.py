@@ -17,7 +17,7 @@ from twinledger.node.logs import JsonFormatter, hide_error_texts
 from twinledger.portal.aas.routes import router
 
 T0 = 20_089 * DAY_US
-DAY = {"from": "2025-01-01", "to": "2025-01-02"}
+DAY = {"from": "2025-01-01T00:00Z", "to": "2025-01-02T00:00Z"}
 
 
 def record(rig: Rig, twin_id: str, *samples) -> None:
@@ -65,7 +65,7 @@ def test_answers_have_the_described_fields_and_only_a_reader_s_have_values(rig: 
         ("list_twins", "/twins?sort=pulse"),
         ("list_samples", "/twins/ann/samples/pulse"),
         ("list_samples", "/twins/ann/samples/pulse?every=1h"),
-        ("get_totals", "/twins/ann/totals/pulse?from=2025-01-01&to=2025-01-02"),
+        ("get_totals", "/twins/ann/totals/pulse?from=2025-01-01T00:00Z&to=2025-01-02T00:00Z"),
         ("rank_twins", "/ranking/pulse"),
     ):
         schema = routes[name]["responses"]["200"]["content"]["application/json"]["schema"]

@@ -29,7 +29,7 @@ from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.view import ITEMS_MAX
 from twinledger.proofs.verify import verify
 
-DAY = {"from": "2025-01-01", "to": "2025-01-02"}
+DAY = {"from": "2025-01-01T00:00Z", "to": "2025-01-02T00:00Z"}
 ADMIN = "utility/admin"
 
 
@@ -215,7 +215,7 @@ def forged(rig: Rig) -> int:
 TWIN = "twin_id = 'p-forged'"
 SERIES = f"series_id IN (SELECT series_id FROM series_ids WHERE {TWIN})"
 FLOW = f"{TWIN} AND key = 'reported/flow'"
-TOTALS = "/twins/p-forged/totals/flow?from=2025-01-01&to=2025-01-02&"
+TOTALS = "/twins/p-forged/totals/flow?from=2025-01-01T00:00Z&to=2025-01-02T00:00Z&"
 
 
 @pytest.mark.parametrize(

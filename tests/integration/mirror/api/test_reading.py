@@ -62,7 +62,7 @@ def test_samples_come_raw_in_buckets_and_as_a_ranking(rig: Rig):
     assert [sample["value"] for sample in raw["items"]] == [8.0, 9.0]
     buckets = rig.get("/twins/r-pump-1/samples/flow", every="5m")["buckets"]
     assert [(each["count"], each["mean"]) for each in buckets] == [(5, 2.0), (5, 7.0)]
-    best, _ = rig.get("/ranking/flow", model="RPump", by="sum", to="2025-01-02")["twins"]
+    best, _ = rig.get("/ranking/flow", model="RPump", by="sum", to="2025-01-02T00:00Z")["twins"]
     assert (best["id"], best["sum"]) == ("r-pump-2", 135.0)
     assert best["reporters"]["authors"] == ["utility/admin"]
 
@@ -136,7 +136,7 @@ def test_every_route_answers_with_the_rights_of_the_login(rig: Rig):
         "/twins/r-secret/values/shut",
         "/twins/r-secret/samples/heat",
         "/twins/r-secret/samples/heat?every=1h",
-        "/twins/r-secret/totals/heat?from=2025-01-01&to=2025-01-02",
+        "/twins/r-secret/totals/heat?from=2025-01-01T00:00Z&to=2025-01-02T00:00Z",
         "/ranking/heat",
         f"/blocks/{written.height}/transactions",
     ):
@@ -216,7 +216,7 @@ def test_hostile_text_in_any_position_is_no_server_error(rig: Rig, texts: list[s
     ("path", "expected"),
     [
         ("/twins?at=999999", (400, "HEIGHT_NOT_REACHED")),
-        ("/twins?at=1999-01-01", (400, "OUTSIDE_LEDGER")),
+        ("/twins?at=1999-01-01T00:00Z", (400, "OUTSIDE_LEDGER")),
         ("/twins?limit=1001", (400, "BAD_REQUEST")),
         ("/twins?flow.gt=NaN", (400, "BAD_FILTER")),
         ("/twins/r-any?time=10000-01-01", (400, "BAD_REQUEST")),

@@ -47,7 +47,7 @@ def test_a_posted_rule_fires_until_it_is_disabled_and_a_trial_shows_what_it_miss
     assert [(each["before"], each["after"]) for each in fired["inputs"]] == [(50.0, 30.0)]
     (version,) = rig.get("/rules/utility/r-cold")["versions"]
     assert (version["state"], version["accepted_by"]) == ("added", [])
-    trial = post_text(rig, "/rules/try?since=2025-01-01", RULE).json()
+    trial = post_text(rig, "/rules/try?since=2025-01-01T00:00Z", RULE).json()
     assert [each["time_us"] - DAY_US for each in trial["outcomes"]] == [1, 3]
     assert trial["outcomes"][0]["transaction_id"] == fired["transaction_id"]
 
@@ -57,7 +57,8 @@ def test_the_command_tries_a_rule_on_the_database_of_a_members_mirror(rig: Rig, 
     profile = replace(Profile.of_genesis(rig.node.genesis), key=tmp_path / "key")
     profile.save(tmp_path / "profile.toml")
     (tmp_path / "cold.rule").write_text(RULE)
-    words = f"rule try {tmp_path}/cold.rule --since 2025-01-01 --profile {tmp_path}/profile.toml"
+    words = f"rule try {tmp_path}/cold.rule --since 2025-01-01T00:00Z"
+    words += f" --profile {tmp_path}/profile.toml"
     done = CliRunner().invoke(root, [*words.split(), "--database", rig.database_url])
     assert f"1 January 2025 at 00:00:00 UTC, r-oven (block {fired['height']})" in done.stdout
     assert "telemetry/heat went from 50.0 to 30.0\n  set r-oven's alarm to 30.0\n" in done.stdout
@@ -73,7 +74,7 @@ def test_the_command_tries_a_rule_on_the_database_of_a_members_mirror(rig: Rig, 
         ("/rules/check", b"\xff", "text/plain", "BAD_REQUEST"),
         ("/rules/check", RULE, "application/json", "BAD_REQUEST"),
         ("/rules/try", RULE, "text/plain", "BAD_REQUEST"),
-        ("/rules/try?since=2025-01-01", "rule", "text/plain", "INVALID_RULE"),
+        ("/rules/try?since=2025-01-01T00:00Z", "rule", "text/plain", "INVALID_RULE"),
     ],
     ids=["large", "binary", "json", "no time", "no rule"],
 )

@@ -31,6 +31,18 @@ def test_dates_and_days_are_those_of_the_zone(rig: Rig, tz: str, sums: list[int]
     assert rig.get(f"/ranking/kwh?{SPRING}", model="ZMeter", tz=tz)["twins"][0]["sum"] == sum(sums)
 
 
+def test_a_date_or_a_time_without_a_zone_is_refused_with_what_settles_it(rig: Rig):
+    for path, advice in {
+        f"{SAMPLES}?{SPRING}": "tz=UTC",
+        f"{TOTALS}?from=2025-03-29T08:00": "tz=UTC",
+        f"/ranking/kwh?{SPRING}": "tz=UTC",
+        "/twins/z-meter?at=2025-03-29": "2025-03-29T00:00Z",
+        "/twins?due.lt=2025-03-29T08:00": "2025-03-29T08:00:00Z",
+    }.items():
+        answer = rig.request(path)
+        assert (answer.status_code, advice in answer.text) == (400, True), path
+
+
 def test_days_between_midnights_at_an_offset_are_local_and_say_so(rig: Rig):
     answer = rig.get(f"{SAMPLES}?every=1d&from=2025-03-29T00:00%2B02&to=2025-03-31T00:00%2B02")
     assert ([each["sum"] for each in answer["buckets"]], answer["tz"]) == ([24, 24], "+02:00")
@@ -50,7 +62,7 @@ def test_a_question_that_has_no_right_answer_is_refused(rig: Rig):
         f"{SAMPLES}?to=2026",
         f"{SAMPLES}?every=1d&to_unit=bushel",
         f"{TOTALS}?{SPRING}&tz=Asia/Kolkata&proof=true",
-        f"{TOTALS}?{SPRING}&every=1d&proof=true",
+        f"{TOTALS}?{SPRING}&tz=UTC&every=1d&proof=true",
         f"{TOTALS}?from=2025-03-29&to=2025-03-29&tz=Asia/Kolkata",
     ):
         assert rig.refusal(path) == (400, "BAD_REQUEST"), path
@@ -104,14 +116,14 @@ def test_both_routes_take_the_kind_of_counter(rig: Rig, kind: str, increase: int
 
 
 def test_a_period_can_be_cut_and_grouped_by_who_had_the_twins(rig: Rig):
-    ranking = f"/ranking/kwh?{SPRING}&model=ZMeter"
+    ranking = f"/ranking/kwh?{SPRING}&tz=UTC&model=ZMeter"
     (member,) = rig.get(ranking, group_by="custodian")["members"]
     assert (member["member"], member["sum"], member["max_twin"]) == ("utility", 48, "z-meter")
     assert rig.request(f"{ranking}&twin:group_by=owner&format=csv").text.startswith('"member"')
     assert rig.get(ranking, held_by="nobody")["twins"] == []
-    assert rig.get(f"{TOTALS}?{SPRING}", owned_by="utility")["totals"]["sum"] == 48
+    assert rig.get(f"{TOTALS}?{SPRING}&tz=UTC", owned_by="utility")["totals"]["sum"] == 48
     assert rig.refusal(ranking, group_by="model") == (400, "BAD_REQUEST")
-    assert rig.refusal(f"{TOTALS}?{SPRING}", held_by="utility", proof="true")[0] == 400
+    assert rig.refusal(f"{TOTALS}?{SPRING}&tz=UTC", held_by="utility", proof="true")[0] == 400
     (leg,) = rig.get("/twins/z-meter/custody")["items"]
     assert (leg["member"], leg["from_us"], leg["to_us"]) == ("utility", None, None)
     assert rig.get("/twins", model="ZMeter", custodian="utility")["items"][0]["custodian"]

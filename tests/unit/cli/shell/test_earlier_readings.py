@@ -1,6 +1,7 @@
 """What an earlier release recorded from a file can still be proven with that file."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -13,6 +14,8 @@ from twinledger.ledger.errors import Code
 
 DAYS = "2026-03-14", "2026-03-15"
 TIMES_US = [parse_time(each)[0] for each in DAYS]
+checked = partial(SampleSource, default_zone="UTC")
+"""A file as `verify` reads it."""
 
 
 @pytest.mark.parametrize(
@@ -34,14 +37,14 @@ TIMES_US = [parse_time(each)[0] for each in DAYS]
     ],
 )
 def test_the_reading_of_an_earlier_release_is_still_found(text, values):
-    source = SampleSource("a", text.format(*DAYS).encode("cp1252"), series="v")
+    source = checked("a", text.format(*DAYS).encode("cp1252"), series="v")
     assert (TIMES_US, values) in [(it.times_us, it.values) for it in source.earlier_readings()]
 
 
 @pytest.mark.parametrize("mark", ";,")
 def test_a_total_that_was_recorded_as_a_sample_is_still_found(mark):
     rows = "".join(f"{DAYS[0]} 08:0{i};2\n" for i in range(6))
-    source = SampleSource("a", f"time;v\n{rows}{DAYS[0]};12\n".replace(";", mark).encode())
+    source = checked("a", f"time;v\n{rows}{DAYS[0]};12\n".replace(";", mark).encode())
     with refused(Code.BAD_REQUEST, "--totals skip"):
         source.usual()
     assert replace(source, mapping=TableMapping(totals="skip")).usual().values == [2] * 6
@@ -50,7 +53,7 @@ def test_a_total_that_was_recorded_as_a_sample_is_still_found(mark):
 
 def test_an_earlier_reading_says_what_it_passes_over():
     raw = "time,sensor,v\n{},a,1\n{},b,2\n".format(*DAYS).encode()
-    note = next(SampleSource("a", raw, series="v").earlier_readings()).notes[0]
+    note = next(checked("a", raw, series="v").earlier_readings()).notes[0]
     assert "times are in UTC, the column sensor is ignored" in note
 
 
@@ -58,14 +61,14 @@ def test_an_earlier_reading_says_what_it_passes_over():
 @pytest.mark.parametrize("texts", [["'26", "'-x"], ["a_x000A_b", "a\u200bb"], ["$5", "$6"]])
 def test_the_texts_of_a_plain_file_keep_all_their_characters(texts, as_text):
     raw = "time,value\n{0},{2}\n{1},{3}\n".format(*DAYS, *texts).encode()
-    assert SampleSource("a", raw, as_text=as_text).usual().values == texts
+    assert checked("a", raw, as_text=as_text).usual().values == texts
 
 
 @pytest.mark.parametrize("text", ["a_x000A_b", "'26", '="1"', "$5", "a\u200b"])
 def test_a_printed_text_is_read_back_as_a_table_too(text):
     cell = cell_text(text, among_numbers=False).replace('"', '""')
     raw = f'time,value\n{DAYS[0]},"{cell}"\n'.encode()
-    assert SampleSource("a", raw, TableMapping(zone="UTC")).usual().values == [text]
+    assert checked("a", raw, TableMapping(zone="UTC")).usual().values == [text]
 
 
 @pytest.mark.parametrize("cells", [("4.5", "5.5"), ("hot", "cold"), ("good", "bad")])
@@ -74,32 +77,32 @@ def test_a_printed_text_is_read_back_as_a_table_too(text):
 )
 def test_an_earlier_reading_never_takes_another_column(header, series, cells):
     rows = "".join(f"{DAYS[0]} 00:{i:02},{cells[i % 2]},-18\n" for i in range(40))
-    source = SampleSource("a", f"time,{header},setpoint\n{rows}".encode(), series=series)
+    source = checked("a", f"time,{header},setpoint\n{rows}".encode(), series=series)
     assert not any(-18 in each.values for each in source.earlier_readings())
 
 
 def test_the_column_named_like_the_series_is_no_part_of_the_time():
     raw = "date,hour,temp\n{0},5,20\n{0},6,21\n".format(*DAYS).encode()
-    samples = SampleSource("a", raw, series="hour").usual()
+    samples = checked("a", raw, series="hour").usual()
     assert (samples.times_us, samples.values) == (TIMES_US[:1] * 2, [5, 6])
 
 
 def test_the_column_named_like_the_series_is_not_the_unit_of_another():
     raw = "time,unit,x\n{},kW,5\n{},kW,6\n".format(*DAYS).encode()
-    assert SampleSource("a", raw, series="unit").usual().values == ["kW", "kW"]
+    assert checked("a", raw, series="unit").usual().values == ["kW", "kW"]
 
 
 def test_a_price_stays_a_text_with_options_too():
     raw = "time,value\n{},$5\n{},$6\n".format(*DAYS).encode()
-    assert SampleSource("a", raw, TableMapping(zone="UTC")).usual().values == ["$5", "$6"]
+    assert checked("a", raw, TableMapping(zone="UTC")).usual().values == ["$5", "$6"]
 
 
 def test_minutes_that_repeat_were_preferred_to_a_count_with_seconds():
     raw = b"Time,Epoch,v\n2026-03-14 00:01,1773446477,1\n2026-03-14 00:01,1773446497,2\n"
-    readings = SampleSource("a", raw, series="v").earlier_readings()
+    readings = checked("a", raw, series="v").earlier_readings()
     assert {time_us for it in readings for time_us in it.times_us} == {1773446460 * 10**6}
 
 
 def test_no_reading_overlooks_a_wrapped_first_row_which_anybody_could_add():
-    source = SampleSource("a", "time,°C\n'{},'73.9\n{},74\n".format(*DAYS).encode())
+    source = checked("a", "time,°C\n'{},'73.9\n{},74\n".format(*DAYS).encode())
     assert {len(it.values) for it in (source.usual(), *source.earlier_readings())} == {2}

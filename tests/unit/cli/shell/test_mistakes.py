@@ -22,10 +22,17 @@ def test_a_profile_that_cannot_be_used_is_called_a_profile(run: Run, tmp_path: P
     assert f"{path} is not a valid profile" in run(*asked).stderr
 
 
-@pytest.mark.parametrize("time", ["yesterday", "2027-03-01", "2027-03-01T08:00"])
-def test_a_wrong_time_is_answered_with_a_right_one(talk: Run, time: str) -> None:
+@pytest.mark.parametrize(
+    ("time", "advice"),
+    [
+        ("yesterday", "is not a time with a zone, like 2027-03-01T08:00Z"),
+        ("2027-03-01", "has no zone: write 2027-03-01T00:00Z for UTC"),
+        ("2027-03-01T08:00", 'set it once in the profile: zone = "Europe/Berlin"'),
+    ],
+)
+def test_a_wrong_time_is_answered_with_a_right_one(talk: Run, time: str, advice: str) -> None:
     change = ("twin", "set", "pump-7", "flow=1", "--observed-at")
-    assert "is not a time with a zone, like 2027-03-01T08:00Z" in talk(*change, time).stderr
+    assert advice in " ".join(talk(*change, time).stderr.split())
     assert talk(*change, "2027-03-01T08:00Z").exit_code == 0
 
 

@@ -5,8 +5,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_samples, sample_lines
+from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source, sample_lines
 from twinledger.client import Code, LedgerError, PropertyValue, Samples, Timestamp
+from twinledger.exchange.tables.mapping import TableMapping
 
 EIGHT_US = 1_803_888_000_000_000
 """2027-03-01T08:00Z."""
@@ -15,13 +16,34 @@ EIGHT_US = 1_803_888_000_000_000
 def read(tmp_path: Path, content: str | bytes) -> SampleFile:
     path = tmp_path / "a.csv"
     path.write_bytes(content.encode() if isinstance(content, str) else content)
-    return read_samples(path)
+    return read_source(path, TableMapping(), "", as_text=False, default_zone="UTC").usual()
 
 
 @pytest.mark.parametrize("header", ["", "timestamp,value\r\n", "\ufefftime,flow in m3\n\n"])
 def test_the_header_is_optional(tmp_path: Path, header: str) -> None:
     samples = read(tmp_path, f"{header}2027-03-01 08:00:00, .5\r\n\n")
     assert (samples.times_us, samples.values, samples.zoneless) == ([EIGHT_US], [0.5], True)
+
+
+@pytest.mark.parametrize("content", ["2027-03-01 09:00,1.5\n", "Zeit;Wert\n2027-03-01 09:00;1,5\n"])
+def test_a_time_without_a_zone_is_refused_or_read_in_that_of_the_profile(content: str) -> None:
+    with refused(Code.BAD_REQUEST, "--zone"):
+        SampleSource("a.csv", content.encode()).usual()
+    samples = SampleSource("a.csv", content.encode(), default_zone="Europe/Berlin").usual()
+    assert (samples.times_us, samples.values) == ([EIGHT_US], [1.5])
+
+
+@pytest.mark.parametrize(
+    ("content", "zone"),
+    [
+        ("2027-03-01 08:00Z,1", None),
+        ("2027-03-01 10:00,1", "+02:00"),
+        ("Time (UTC+2),v\n2027-03-01 10:00,1", None),
+    ],
+)
+def test_the_zone_of_the_profile_yields_to_any_other(content: str, zone: str | None) -> None:
+    source = SampleSource("a", content.encode(), TableMapping(zone=zone), default_zone="Asia/Tokyo")
+    assert source.usual().times_us == [EIGHT_US]
 
 
 def test_times_may_have_a_zone_or_be_microseconds(tmp_path: Path) -> None:
@@ -101,7 +123,7 @@ def test_gaps_are_counted_and_left_out(tmp_path: Path) -> None:
 
 
 def test_of_several_columns_the_one_named_like_the_series_is_taken() -> None:
-    raw = b"time,head,Flow\n2027-03-01,40,3.5\n"
+    raw = b"time,head,Flow\n2027-03-01T08:00Z,40,3.5\n"
     assert SampleSource("a.csv", raw, series="flow").usual().values == [3.5]
     with refused(Code.BAD_REQUEST, "choose one with --column"):
         SampleSource("a.csv", raw, series="level").usual()

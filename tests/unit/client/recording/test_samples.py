@@ -65,8 +65,6 @@ class PandasTimes:
         [EIGHT],
         [Timestamp(EIGHT_US)],
         np.array([EIGHT_US]),
-        np.array(["2023-11-15T08:00"], "datetime64[ns]"),
-        [np.datetime64("2023-11-15T08:00")],
         [np.int64(EIGHT_US)],
         PandasTimes(UTC),
     ],
@@ -87,7 +85,7 @@ def test_columns_of_other_libraries_become_plain_values(times, values) -> None:
         (EIGHT_US // 10**6, 1.0, Code.BAD_REQUEST),
         (float(EIGHT_US), 1.0, Code.BAD_REQUEST),
         (EIGHT_US * 1_000, 1.0, Code.BAD_SAMPLE_TIME),
-        (np.datetime64("NaT", "us"), 1.0, Code.BAD_SAMPLE_TIME),
+        (np.datetime64("2023-11-15T08:00"), 1.0, Code.BAD_VALUE),
         (EIGHT.replace(tzinfo=None), 1.0, Code.BAD_VALUE),
     ],
 )
@@ -95,6 +93,11 @@ def test_a_bad_sample_is_named_by_series_and_index(time, value, code: Code) -> N
     with pytest.raises(LedgerError, match=r"samples\['flow'\]: sample 2: ") as raised:
         batches([*counting(2), (time, value), *counting(2)])
     assert raised.value.code is code
+
+
+def test_an_array_of_numpys_times_has_no_zone_and_is_refused() -> None:
+    with pytest.raises(LedgerError, match="tz_localize"):
+        Samples(np.array(["2023-11-15T08:00"], "datetime64[ns]"), [1.5])
 
 
 def test_columns_that_do_not_fit_are_refused() -> None:

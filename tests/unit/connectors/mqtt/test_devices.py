@@ -9,12 +9,15 @@ from unittest.mock import patch
 import pytest
 
 from tests.unit.connectors.mqtt.outbox_in_memory import OutboxInMemory
-from twinledger.client import Code, Twin
+from twinledger.client import Code, LedgerError, Twin
+from twinledger.connectors.fitting import fitted
+from twinledger.connectors.mapping.restating import restated
 from twinledger.connectors.mqtt import publishing
 from twinledger.connectors.mqtt.intake import Intake
 from twinledger.connectors.mqtt.session import Message
-from twinledger.connectors.mqtt.settings import Settings
+from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
 from twinledger.inputs.times import microseconds
+from twinledger.ledger.canonical import decode
 from twinledger.v1 import twin_service_pb2
 
 DATED = {"value_at": "v", "time_at": "t"}
@@ -118,20 +121,36 @@ def test_a_text_within_json_needs_no_quotes_and_changes_no_other_mapping() -> No
     assert (plant.values, plant.times[0]) == (["4E21", 4e21], 1_700_000_000_500_000)
 
 
-@pytest.mark.parametrize("code", ["0071", "4E21", "1_000"])
-def test_a_code_that_becomes_a_number_is_reported_unless_a_number_is_wanted(code: str) -> None:
-    plant = Plant({}).send(code)
-    assert (plant.values, plant.codes) == ([float(code)], [Code.NUMBER_AMBIGUOUS])
-    assert Plant({"numeric": True}).send(code).codes == Plant({}).send("0", "0.5").codes == []
+@pytest.mark.parametrize(
+    ("text", "number"), [("0071", 71.0), ("4E21", 4e21), ("1_000", 1000.0), ("12,5", 12.5)]
+)
+def test_a_payload_in_doubt_keeps_its_digits_until_a_model_or_its_mapping_decides(text, number):
+    (reading,) = Plant({}).send(text).outbox.readings
+    with pytest.raises(LedgerError, match="NUMBER_AMBIGUOUS"):
+        fitted(reading.row(), None, is_untyped=True)
+    for key, value in (("text", text), ("numeric", number)):
+        mapping = ReadingMapping.model_validate(
+            {"topic": "a", "twin": "a", "series": "s", key: True}
+        )
+        assert (
+            decode(fitted(restated(reading.row(), mapping), None, is_untyped=True).value) == value
+        )
+        assert Plant({key: True}).send(text).values == [value]
+
+
+def test_a_trailing_zero_is_doubted_in_a_property_but_not_in_a_sample() -> None:
+    assert Plant({"series": None, "property": "p"}).send("1.10", "1.0").values == ["1.10", 1.0]
+    assert Plant({}).send("21.50", "0", "0.5").values == [21.5, 0, 0.5]
 
 
 def dated(time: str) -> str:
     return json.dumps({"v": 1, "t": time})
 
 
-def test_a_time_without_a_zone_is_utc_with_one_warning() -> None:
+def test_a_time_without_a_zone_is_set_aside() -> None:
     plant = Plant(DATED).send(dated("2026-01-01T12:00"), dated("2026-01-01T12:01"))
-    assert (plant.times[0], plant.codes) == (us("2026-01-01T12:00Z"), [Code.TIME_ZONE_MISSING])
+    assert (plant.times, plant.codes) == ([], [Code.TIME_ZONE_MISSING])
+    assert len(plant.outbox.unusable) == 2
 
 
 @pytest.mark.parametrize(
@@ -151,7 +170,9 @@ def test_a_local_time_is_read_in_the_zone_of_its_mapping(zone, time, expected) -
 
 @pytest.mark.parametrize("minutes", [5, 60])
 @pytest.mark.parametrize("is_live", [True, False])
-def test_the_hour_that_repeats_is_recorded_twice_in_order(minutes: int, is_live: bool) -> None:
+def test_the_hour_that_repeats_is_recorded_live_and_set_aside_in_a_backlog(
+    minutes, is_live
+) -> None:
     plant, start_us = Plant(DATED | {"time_zone": "Europe/Berlin"}), us("2026-10-24T23:30Z")
     offsets = range(0, 180, minutes)
     for offset in offsets:
@@ -160,13 +181,14 @@ def test_the_hour_that_repeats_is_recorded_twice_in_order(minutes: int, is_live:
         with patch("time.time_ns", return_value=arrival_us * 1000):
             plant.send(dated(f"2026-10-25T{local // 60:02}:{local % 60:02}"))
     assert (Code.TIME_AMBIGUOUS in plant.codes) != is_live
-    if is_live or minutes < 60:  # one late 02:30 after another may as well be a repeat
-        assert plant.times == [start_us + each * 60 * 10**6 for each in offsets]
+    certain = [each for each in offsets if is_live or not 30 <= each < 150]
+    assert plant.times == [start_us + each * 60 * 10**6 for each in certain]
+    assert len(plant.outbox.unusable) == len(offsets) - len(certain)
 
 
-def test_a_time_that_does_not_exist_is_that_of_a_clock_not_yet_changed() -> None:
+def test_a_time_that_does_not_exist_is_set_aside() -> None:
     plant = Plant(DATED | {"time_zone": "Europe/Berlin"}).send(dated("2026-03-29T02:30"))
-    assert (plant.times, plant.codes) == ([us("2026-03-29T01:30Z")], [Code.TIME_AMBIGUOUS])
+    assert (plant.times, plant.codes) == ([], [Code.TIME_AMBIGUOUS])
 
 
 def test_a_name_that_is_no_id_gets_a_fixed_twin_beside_the_general_mapping() -> None:

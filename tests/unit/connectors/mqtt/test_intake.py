@@ -3,7 +3,7 @@
 import asyncio
 import json
 from typing import Any
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
@@ -149,21 +149,28 @@ def at(*times: str) -> list[dict[str, object]]:
     return [{"v": 1, "at": f"2025-10-26T{each}"} for each in times]
 
 
-def test_a_list_across_the_change_of_the_clocks_keeps_both_hours() -> None:
+def test_a_list_across_the_change_of_the_clocks_gives_its_certain_times_and_is_set_aside() -> None:
     entries = at("01:50", "02:10", "02:30", "02:50", "02:10", "02:30", "02:50", "03:10")
-    assert minutes_of(stored_by(LOCAL, entries)) == [-10, 10, 30, 50, 70, 90, 110, 130]
+    outbox = stored_by(LOCAL, entries)
+    assert minutes_of(outbox) == [-10, 130]
+    assert [each.error.code for each in outbox.unusable] == [Code.TIME_AMBIGUOUS]
 
 
 def test_a_late_message_in_the_hour_that_repeats_moves_no_other() -> None:
-    assert minutes_of(stored_by(LOCAL, *at("02:10", "02:20", "02:10", "02:30"))) == [10, 20, 10, 30]
+    with patch("time.time_ns", return_value=(1_761_436_800 + 30 * 60) * 10**9):
+        outbox = stored_by(LOCAL, *at("02:10", "02:20", "02:10", "02:30"))
+    assert minutes_of(outbox) == [10, 20, 10, 30]
 
 
 def test_a_private_mapping_gives_its_readers_and_no_problem_quotes_its_value() -> None:
-    mapping = SETTINGS.readings[0].model_copy(update={"readers": ("all",), "keep": "1y"})
+    mapping = SETTINGS.readings[0].model_copy(
+        update={"readers": ("all",), "keep": "1y", "numeric": True}
+    )
     outbox: Any = OutboxInMemory()
     outbox.problems = Mock()
     settings = SETTINGS.model_copy(update={"readings": (mapping,)})
-    asyncio.run(Intake(settings, outbox).store([Message("bare/t", b"0071", 1)]))
+    messages = [Message("bare/t", b"71", 1), Message("bare/t", b"x71", 2)]
+    asyncio.run(Intake(settings, outbox).store(messages))
     assert [(each.readers, each.keep) for each in outbox.readings] == [(("all",), "1y")]
     assert "71" not in outbox.problems.report.call_args.args[1].message
 

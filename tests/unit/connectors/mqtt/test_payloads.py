@@ -8,7 +8,7 @@ import pytest
 
 from twinledger.client import LedgerError
 from twinledger.connectors import Reading
-from twinledger.connectors.mqtt.payloads import answer_of, content_of, looks_like_code, reading_of
+from twinledger.connectors.mqtt.payloads import answer_of, content_of, reading_of
 from twinledger.connectors.mqtt.settings import ReadingMapping
 
 ARRIVAL_US = 5
@@ -30,7 +30,8 @@ def test_a_numeric_mapping_takes_a_number_in_quotes_and_no_other_text() -> None:
     assert read(b'{"v": "74.1"}', value_at="v").value == "74.1"
     assert read(b'{"v": "74.1"}', value_at="v", numeric=True).value == 74.1
     assert read(b"74", numeric=True).value == 74
-    for payload in (b"73,9", b"true", b"null", b'"nan"'):
+    assert read(b"73,9", numeric=True).value == 73.9
+    for payload in (b"1,234", b"true", b"null", b'"nan"'):
         with pytest.raises(LedgerError, match=r"PAYLOAD_UNREADABLE|NOT_FINITE"):
             read(payload, numeric=True)
 
@@ -43,7 +44,7 @@ def test_a_numeric_mapping_takes_a_number_in_quotes_and_no_other_text() -> None:
         ("1700000000250", "ms"),
         (1700000000250000999, "ns"),
         ("2023-11-14T23:13:20.25+01:00", None),
-        ("2023-11-14 22:13:20.25", None),
+        ("2023-11-14 22:13:20.25Z", None),
     ],
 )
 def test_a_time_is_read_in_its_unit(time, unit) -> None:
@@ -72,9 +73,3 @@ def test_no_payload_raises_anything_but_a_ledger_error() -> None:
             read(payload, value_at="name", time_at="number", unit_at="error", time_unit=time_unit)
         with suppress(LedgerError):
             answer_of("pump", content_of(payload))
-
-
-def test_a_trailing_zero_is_doubted_in_a_property_but_not_in_a_sample():
-    assert looks_like_code(b"1.10", is_property=True)
-    assert not looks_like_code(b"1.0", is_property=True)
-    assert not looks_like_code(b"21.50")

@@ -88,6 +88,7 @@ WHOLE = {
         "keep": '"10y"',
         "copies": "1",
         "ignore_rules": "true",
+        "allow_implausible": "true",
         "inherit_from": '"a/old"',
     },
     "metrics": {"listen": '"127.0.0.1:7301"'},

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.twins import build
 from twinledger.client import Code, LedgerError, Timestamp
+from twinledger.exchange.tables.mapping import TABLE_OPTIONS
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.portal.explorer.acting.uploads import plain_name
 from twinledger.portal.explorer.editing import import_options, shapes
@@ -179,7 +180,7 @@ def test_a_message_of_the_import_names_fields(message, words):
 def test_the_form_has_each_option_for_tables_but_the_one_that_names_a_file():
     texts = dict.fromkeys([*import_options.OPTIONS, "tags", "mapping"], "1")
     mapping = import_options.mapping_of(texts | {"strip_units": "yes", "time": "Day\r\n Hour\n"})
-    assert set(mapping.__slots__) - mapping.given().keys() == {"tags"}
+    assert TABLE_OPTIONS - mapping.given().keys() == {"tags"}
     assert (mapping.time, mapping.header_row) == (("Day", "Hour"), 1)
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.ledger.refusals import refused
+from twinledger.client import LedgerError
 from twinledger.dtdl.units import units_by_type
 from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.errors import Code
@@ -129,8 +130,9 @@ def test_a_day_of_this_year_has_its_year_beside_one_of_another():
     assert len(words.day(words.now_us(), beside_us=0).split()) == 3
 
 
-def test_a_time_without_a_zone_is_in_utc():
-    assert time_of("at", "2025-06-02T00:00") == JUNE_2_2025_US
+def test_a_time_without_a_zone_is_refused():
+    with pytest.raises(LedgerError, match="has no zone: write 2025-06-02T00:00:00Z"):
+        time_of("at", "2025-06-02T00:00")
     assert time_of("at", "2025-06-02T02:00+02:00") == JUNE_2_2025_US
 
 

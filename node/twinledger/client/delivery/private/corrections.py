@@ -17,11 +17,11 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import sample_of
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.guards import check_values
 from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms
 from twinledger.client.wire import to_message
 from twinledger.consortium.operations.kind import read_reason
 from twinledger.credentials.identity import Identity
-from twinledger.inputs.positions import check_positions
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
@@ -99,7 +99,7 @@ async def _fitted(
     if change.withdrawn:
         return change
     _, new = sample_of(Timestamp(writer.session.time.now_us), change.new)
-    check_positions(from_wire(to_message(new), writer.session.limits))
+    check_values({series: from_wire(to_message(new), writer.session.limits)})
     if model := await writer.planner.models.get(binding.model):
         new = stored_value(model, series, new)
     elif type(new) is int and type(change.old) is float:

@@ -14,9 +14,9 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
+from twinledger.client.sending.guards import check_samples
 from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.client.wire import to_message
-from twinledger.inputs.positions import check_positions
 from twinledger.ledger import names
 from twinledger.ledger.values import from_wire
 from twinledger.v1.private_series_pb2 import CommitSegment
@@ -61,7 +61,8 @@ class PrivateWrite:
     async def check(self, samples: Samples, *, dry_run: bool = False) -> Outlook:
         """Raises unless all of one or more samples would count. No value leaves this process."""
         for value in (each for each in samples.values if type(each) in (list, dict)):
-            check_positions(from_wire(to_message(value), self._writer.session.limits))
+            from_wire(to_message(value), self._writer.session.limits)
+        check_samples(self._names[1], min(samples.times_us), samples.values)
         self._courier.left()
         self._courier.runs = [Run(*self._names, samples, ())]
         parcels = [*(await self._courier.check()).parcels()]

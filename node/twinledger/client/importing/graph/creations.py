@@ -10,9 +10,9 @@ from math import isfinite
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.operations import Operation
-from twinledger.client.plans.doubts import degrees_of
 from twinledger.client.sending.packing import Cost, total
 from twinledger.client.wire import fill_scalar, to_message
+from twinledger.inputs.positions import degrees_of
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import Section

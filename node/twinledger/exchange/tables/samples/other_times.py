@@ -371,7 +371,7 @@ class _ChosenTime:
 
     def _repeats_clock(self, other: int, block: Block, own_us: list[int]) -> bool:
         """Returns whether a column has each row's time of day: as written, in UTC or the zone."""
-        zone = Zone(self._mapping.zone or "UTC")
+        zone = Zone(self._mapping.zone or self._mapping.profile_zone or "UTC")
         texts = (map(written, block.columns[it]) for it in (self._times[-1], other))
         for time_us, own, text in zip(own_us, *texts, strict=True):
             if (clock := clock_of(text)) and clock != (clock_of(own) or clock_of(clock_in(own))):

@@ -12,6 +12,7 @@ from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, first_block, quoted
 from twinledger.exchange.tables.time_headers import DATE_WORDS, ELAPSED_WORDS, part_named, words
+from twinledger.exchange.tables.times.stated_zones import stated_zone
 from twinledger.exchange.tables.times.time_choice import take_times
 from twinledger.exchange.tables.times.time_columns import is_clock
 from twinledger.exchange.tables.times.time_numbers import nearly_all, time_unit_in
@@ -96,8 +97,14 @@ def started(table: Table, mapping: TableMapping, doubts: Doubts) -> tuple[Table,
         detail = "--start takes a date or a time such as 2026-03-14T08:00"
         raise LedgerError(Code.BAD_REQUEST, detail if mapping.start else "--step needs --start")
     start = origin = Time.of(given)
-    if start.offset_us is None and mapping.zone:  # elapsed time ignores a change of the clocks
-        origin = Time(start.clock_us, Zone(mapping.zone).offsets(start.clock_us)[0])
+    zone = mapping.zone or ("" if stated_zone(table.header, table.titles) else mapping.profile_zone)
+    if start.offset_us is None and zone:  # elapsed time ignores a change of the clocks
+        offsets_us = Zone(zone).offsets(start.clock_us)
+        if offsets_us[0] != offsets_us[1]:
+            choices = " or ".join(Time(start.clock_us, it).isoformat() for it in offsets_us)
+            detail = f"the clocks of {zone} skip or repeat --start: write {choices}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        origin = Time(start.clock_us, offsets_us[0])
     first, header = first_block(table), list(table.header)
     if mapping.step:
         index, step_ns = len(header), _step_ns(mapping.step)

@@ -1,4 +1,4 @@
-"""Decides between the zone that --zone names and the one that a table states."""
+"""Decides between the zone that --zone names, that of a table, and that of the profile."""
 
 from collections.abc import Collection, Sequence
 from functools import lru_cache
@@ -6,6 +6,7 @@ from functools import lru_cache
 from twinledger.exchange.questions import Doubts, FileAnswer
 from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import written
+from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Table, argument, quoted
 from twinledger.exchange.tables.time_headers import names_time
 from twinledger.exchange.tables.times.stated_zones import (
@@ -30,26 +31,33 @@ class LocalClocks:
     Attributes:
         zone: That zone; UTC if nothing names one.
         is_given: Whether --zone is given.
-        is_known: Whether that option or the table names the zone.
+        is_of_profile: Whether only the profile names the zone.
+        is_known: Whether that option, the table or the profile names the zone.
         abbreviations: Remarks on what names such as EST were taken for.
         warnings: Says so if --zone has moved a time away from what the table states.
     """
 
     def __init__(
-        self, table: Table, first: Block, columns: Sequence[int], given: str | None, doubts: Doubts
+        self,
+        table: Table,
+        first: Block,
+        columns: Sequence[int],
+        mapping: TableMapping,
+        doubts: Doubts,
     ) -> None:
         self._doubts = doubts
         headings = [heading_of(table, each) for each in columns]
         self._stated = stated = stated_zone(headings, table.titles)
-        self.is_given = bool(given)
-        self.zone = Zone(given or "UTC")
+        self.is_given = bool(mapping.zone)
+        self.is_of_profile = bool(mapping.profile_zone) and not (self.is_given or stated)
+        self.zone = Zone(mapping.zone or (mapping.profile_zone if self.is_of_profile else "UTC"))
         # Beside a column in UTC, --zone can only be meant for the local one.
         self._is_overruled = self.is_given and not (
             any(map(is_utc, headings)) and _has_local_column(table, first, columns)
         )
         if stated and stated.is_sure and not self._is_overruled:
             self.zone = Zone(stated.zone)
-        self.is_known = self.is_given or bool(stated and stated.is_sure)
+        self.is_known = self.is_given or self.is_of_profile or bool(stated and stated.is_sure)
         self._is_standard = any(map(STANDARD_TIME.search, headings))
         self.abbreviations: dict[str, None] = {}
         self.warnings: list[str] = []
@@ -60,6 +68,8 @@ class LocalClocks:
         remarks = [f"times in {self.zone.name}"]
         if self._is_standard:
             remarks.append("without summer time, as the header says")
+        elif self.is_of_profile:
+            remarks.append("as the profile says")
         elif self._stated and not self._is_overruled:
             remarks.append(f"as {self._stated.source} says")
         elif self._stated and self.warnings:

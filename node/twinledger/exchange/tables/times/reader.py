@@ -112,7 +112,7 @@ class TimeReader:
         """Takes the columns of times, and `keys_of`, which names the series of a block's rows.
 
         `first` is the table's first block, and `values` are its columns of values.
-        With `is_one_series`, times without a zone are UTC and long numbers are microseconds.
+        With `is_one_series`, long numbers are microseconds.
         """
         self._table, self._columns, self._doubts, self._keys_of = table, columns, doubts, keys_of
         if mapping.time_format not in (None, "excel", *ORDERS, *UNITS_NS):
@@ -124,7 +124,7 @@ class TimeReader:
         if len(columns) == 1 and not (self._format or parts.has_numbers or is_one_series):
             ask_for_start(table, first, columns[0], doubts)
         self._is_one_series = is_one_series
-        self._clocks = LocalClocks(table, first, columns, mapping.zone, doubts)
+        self._clocks = LocalClocks(table, first, columns, mapping, doubts)
         self._zone = self._clocks.zone
         self._passes: dict[Hashable, int] | None = None
         self._open_causes: dict[Hashable, str] = {}
@@ -139,6 +139,11 @@ class TimeReader:
     def is_utc_assumed(self) -> bool:
         """Whether a time was read as UTC although nothing says so."""
         return self.has_local_times and not self._clocks.is_known
+
+    @property
+    def is_profile_zone_used(self) -> bool:
+        """Whether a time was read in the zone of the profile."""
+        return self.has_local_times and self._clocks.is_of_profile
 
     def remarks(self) -> list[str]:
         """Returns how the times were read so far, as parts of a sentence."""
@@ -400,7 +405,7 @@ class TimeReader:
 
     def _need_zone(self, text: str, texts: Sequence[str], lines: Sequence[int]) -> None:
         self.has_local_times = True
-        if self.is_utc_assumed and not self._is_one_series:
+        if self.is_utc_assumed:
             self._clocks.ask_for_zone(text, lines[texts.index(text)])
 
     def _place(self, local: dict[str, int], exact: dict[str, int]) -> dict[str, int]:

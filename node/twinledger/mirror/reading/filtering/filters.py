@@ -14,12 +14,14 @@ import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from datetime import tzinfo
 from enum import StrEnum
 from time import time_ns
 from typing import Final, NamedTuple
 
-from twinledger.inputs.times import QUERY, read_time
+from twinledger.inputs.times import missing_zone, read_time, wall_time
 from twinledger.inputs.values import json_value
+from twinledger.inputs.zones import local_microseconds
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -197,11 +199,18 @@ def with_subtypes(pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
     return [*pairs, ("subtypes", "true")] if "model" in given and "subtypes" not in given else pairs
 
 
-def time_of(name: str, text: str | None) -> int | None:
-    """Returns the microseconds of the parameter `name`, if it is given. Raises BAD_REQUEST."""
+def time_of(name: str, text: str | None, zone: tzinfo | None = None) -> int | None:
+    """Returns the microseconds of the parameter `name`, if it is given. Raises BAD_REQUEST.
+
+    A time that states no zone needs `zone`.
+    """
     if text is None:
         return None
-    if (time_us := read_time(text, QUERY, time_ns() // 1000)) is None:
+    if wall := wall_time(text):
+        if zone is None:
+            raise LedgerError(Code.BAD_REQUEST, f"{name}: {missing_zone(wall)}; write + as %2B")
+        return local_microseconds(wall, zone)
+    if (time_us := read_time(text, time_ns() // 1000)) is None:
         detail = f"{name}: {excerpt(text)} is not like 2027-03-01T08:00Z or now-2h; write + as %2B"
         raise LedgerError(Code.BAD_REQUEST, detail)
     if not INT_MIN <= time_us <= INT_MAX:

@@ -9,14 +9,16 @@ import operator
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from time import time_ns
 from typing import Any, Final, NamedTuple
 
 from twinledger.inputs.durations import FROM_NOW
 from twinledger.inputs.numerals import read_measure
-from twinledger.inputs.times import QUERY, read_time
+from twinledger.inputs.times import missing_zone, read_time, wall_time
 from twinledger.inputs.units import conversion
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.deriving.typed_values import (
     Item,
     Kind,
@@ -38,7 +40,7 @@ ORDERINGS: Final[dict[Operator, Callable[[Any, Any], Any]]] = {
 _LOST_PLUS: Final = re.compile(r"(now|.*:[0-9.]+) (?=[0-9])")
 """A URL turns + into a space."""
 _YEAR_START: Final = "0000-01-01T00:00"
-_PARTIAL_TIME: Final = re.compile(r"[0-9]{4}(-[0-9]{2}(-[0-9]{2}T[0-9]{2})?)?")
+_PARTIAL_TIME: Final = re.compile(r"[0-9]{4}(-[0-9]{2})?")
 
 
 class Comparison(NamedTuple):
@@ -118,7 +120,7 @@ def predicate_of(condition: Condition, declared: Declared) -> Predicate:
 
 
 def beginning_of(text: str) -> int | None:
-    """Returns the first microsecond of a year, month, day or hour of UTC, such as ``2027-03``."""
+    """Returns the first microsecond of a year, month or day of UTC, such as ``2027-03``."""
     return instant_of(text + _YEAR_START[len(text) :])
 
 
@@ -128,9 +130,11 @@ def _meanings(operand: Operand, *, is_ordering: bool) -> Iterator[Typed]:
         yield typed(operand.value)
         return
     spelled = _LOST_PLUS.sub(r"\1+", text, count=1)
+    if is_ordering and not operand.is_quoted and isinstance(wall := wall_time(spelled), datetime):
+        raise LedgerError(Code.BAD_FILTER, missing_zone(wall))
     instant_us = instant_of(spelled)
     if instant_us is None and not operand.is_quoted and FROM_NOW.fullmatch(spelled):
-        instant_us = read_time(spelled, QUERY, time_ns() // 1000)
+        instant_us = read_time(spelled, time_ns() // 1000)
     if instant_us is None or operand.is_quoted or not is_ordering:
         yield typed_text(text)
     if is_ordering and _PARTIAL_TIME.fullmatch(text):

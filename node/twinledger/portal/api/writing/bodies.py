@@ -10,7 +10,7 @@ from time import time_ns
 from types import NoneType, UnionType
 from typing import Any, Final, TypeAlias, get_args, get_origin, get_type_hints
 
-from twinledger.inputs.times import REST_WRITE, read_time, stated_microseconds
+from twinledger.inputs.times import read_time, stated_microseconds
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code
@@ -22,6 +22,7 @@ from twinledger.queries.handing_over import CONTAINS
 Values: TypeAlias = Mapping[str, CanonicalValue]
 
 _SURROGATE: Final = re.compile(rb"\\u[dD][89a-fA-F]")
+_MICROSECOND_DIGITS: Final = 16
 _HASH: Final = re.compile(r"[0-9a-fA-F]{64}")
 _PLAIN: Final[dict[type, str]] = {str: "a text", bool: "true or false"}
 
@@ -257,11 +258,13 @@ def schema_of_body(kind: Any) -> Schema:
 
 
 def time_us_of(name: str, text: str | None, time_us: int | None = None) -> int | None:
-    """Returns a time that will be signed. Unlike in a query, a missing zone is not taken as UTC."""
+    """Returns a time that will be signed."""
     if text is not None:
         if time_us is not None:
             refuse(name, f"give either {name} or {name}_us")
-        if (time_us := read_time(text, REST_WRITE, time_ns() // 1000)) is None:
+        # As microseconds, a date without hyphens such as 20270301080000 would lie in 1970.
+        is_miscounted = text.removeprefix("-").isdecimal() and len(text) != _MICROSECOND_DIGITS
+        if is_miscounted or (time_us := read_time(text, time_ns() // 1000)) is None:
             example = "2027-03-01T08:00Z, with its zone; in a URL write + as %2B"
             refuse(name, f"{excerpt(text)} is not a time like {example}")
     if name == "time" and time_us is not None and time_us < 0:

@@ -74,6 +74,10 @@ _OPTIONS: Final[dict[str, tuple[Schema, str]]] = {
         {"type": "boolean", "default": False},
         "Go on even if old samples make a rule send a command or set a desired value, today.",
     ),
+    "allow_implausible": (
+        {"type": "boolean", "default": False},
+        "Record a time in 1970, or a latitude or longitude that is out of range.",
+    ),
     "ask": (
         _TEXT,
         "Only ask for the approval of those whose signatures it needs, for this reason.",

@@ -25,7 +25,7 @@ from twinledger.portal.web.principals import mirror_of
 
 router: Final = declaring.router
 
-_OF_A_CHANGE: Final = (IF_MATCH, "observed_at", "ask")
+_OF_A_CHANGE: Final = (IF_MATCH, "observed_at", "allow_implausible", "ask")
 _HASH: Final = "5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef"
 _DAY_S: Final = 86_400
 _VERSION_MAX: Final = 2**32 - 1
@@ -39,7 +39,7 @@ async def _change(write: Write, action: Action) -> Response:
     "POST /twins",
     bodies.NewTwin,
     {"id": "pump-7", "model": "Pump", "reported": {"flow": 12.5}},
-    options=["observed_at"],
+    options=["observed_at", "allow_implausible"],
     status=HTTPStatus.CREATED,
 )
 async def create_twin(write: Write, body: bodies.NewTwin) -> Response:
@@ -120,6 +120,7 @@ async def unrelate_twins(write: Write, _body: bytes) -> Response:
         "copies",
         "public",
         "allow_commands",
+        "allow_implausible",
         "ignore_rules",
     ],
 )
@@ -149,7 +150,7 @@ def _recording(write: Write, body: tuple[bodies.NewSample, ...]) -> Action:
     "POST /twins/{twin}/corrections",
     bodies.NewCorrection,
     {"series": "flow", "time": "2025-01-01T08:00Z", "value": 12.0, "reason": "misread"},
-    options=["ask", "public", "allow_commands"],
+    options=["ask", "public", "allow_commands", "allow_implausible"],
 )
 async def correct_sample(write: Write, body: bodies.NewCorrection) -> Response:
     """Gives a recorded sample another value, or withdraws it."""
@@ -167,7 +168,7 @@ async def correct_sample(write: Write, body: bodies.NewCorrection) -> Response:
     "POST /twins/{twin}/commands",
     bodies.NewCommand,
     {"name": "start", "value": 1450},
-    options=["ask"],
+    options=["ask", "allow_implausible"],
 )
 async def send_command(write: Write, body: bodies.NewCommand) -> Response:
     """Sends a request to the twin's devices. Their answer will be among the twin's `commands`."""

@@ -200,11 +200,13 @@ def test_a_repetition_gets_the_first_answer_and_another_request_is_refused(rig, 
 def test_a_dry_run_lists_differences_and_uses_up_nothing(rig, erp):
     twin_id, key = erp.twin({"n": 0}), {"Idempotency_Key": "k-2"}
     height = rig.ledger.linearize()
-    tried = erp.write(f"PATCH /twins/{twin_id}?dry_run=true", {"reported": {"lat": 99}}, **key)
+    route, swapped = f"PATCH /twins/{twin_id}?dry_run=true", {"reported": {"lat": 99}}
+    assert erp.send(route, swapped).json()["code"] == "BAD_VALUE"
+    tried = erp.write(f"{route}&allow_implausible=true", swapped, **key)
     assert tried["differences"] == {
         twin_id: [{"key": "reported/lat", "kind": "added", "before": None, "after": 99}]
     }
-    assert (tried["receipt"], "latitude" in tried["warnings"][0]) == (None, True)
+    assert tried["receipt"] is None
     new = erp.send("POST /twins?dry_run=true", {"id": "tried", "reported": {"p": 1}})
     assert [each["operation"] for each in new.json()["operations"]] == ["create"]
     assert (new.status_code, "Location" in new.headers) == (200, False)
