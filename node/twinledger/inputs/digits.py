@@ -69,8 +69,7 @@ def number_in(text: str) -> int | float | None:
 def question(text: str, as_text: str) -> str:
     """Returns the words that refuse a text which `is_in_doubt`. `as_text` says how it stays one."""
     numbers = " or ".join(map(repr, _numbers(text)))
-    written = shortened(text, 60, "...")
-    return f"{written} may be a number or a text: write {numbers} for a number, or {as_text}"
+    return f"{shortened(text, 60, '...')}: write {numbers} for a number, or {as_text}"
 
 
 def _numbers(text: str) -> list[int | float]:

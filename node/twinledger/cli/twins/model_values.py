@@ -104,7 +104,7 @@ class Fitter:
         with suppress_codes(Code.ACCESS_DENIED):
             if await self._trusted():
                 return
-        detail = f"{path_name(path)}: {digits.question(text, as_text)}"
+        detail = f"{path_name(path)}={digits.question(text, as_text)}"
         raise LedgerError(Code.NUMBER_AMBIGUOUS, detail, next_step=_NOTHING_SENT)
 
     async def _holds_text(self, series: str) -> bool:

@@ -87,7 +87,7 @@ def _check_codes(file: SampleFile, *, holds_text: bool) -> None:
         return
     for line, text, value in zip(file.lines, file.texts, file.values, strict=True):
         if not isinstance(value, str) and is_in_doubt(text, value, is_measured=not holds_text):
-            detail = f"{file.name}, line {line}: {excerpt(text)} may be a number or a text"
+            detail = f"{file.name}, line {line}: {excerpt(text)}"
             raise LedgerError(Code.NUMBER_AMBIGUOUS, detail, next_step="Add --text or --number.")
 
 

@@ -4,7 +4,7 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -194,9 +194,6 @@ def record(
             fitted = await fitted_file(
                 ledger, twin_id, series, source, force=force, refuses_codes=not number
             )
-            if fitted.zoneless:
-                note = f"Times without a zone were read in {zone}, as the profile says."
-                fitted = replace(fitted, notes=[note, *fitted.notes])
             return await _import(ledger, twin_id, series, source, fitted, sending)
         fitter = Fitter(ledger, twin_id)
         sample = await fitter.sample(series, value or "", as_text=text, as_number=number)

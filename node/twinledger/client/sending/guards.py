@@ -50,7 +50,7 @@ def check_values(values: Mapping[str, PropertyValue]) -> None:
             f"{excerpt(path)} gets a number that is no {kind} (-{most} to {most} degrees). Are"
             f" latitude and longitude swapped? {_IF_MEANT}"
         )
-        raise LedgerError(Code.BAD_VALUE, detail)
+        raise LedgerError(Code.BAD_VALUE, detail, next_step="Check the position's source.")
 
 
 def check_samples(series: str, earliest_us: int, values: Iterable[PropertyValue]) -> None:
