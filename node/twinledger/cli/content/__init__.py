@@ -3,5 +3,5 @@
 They call `ledger.content` and print. docs/privacy.md describes them for their users.
 
 Read in this order: ``arguments`` (the private part of `twin set`), ``files``, ``sharing`` (with
-erasure), ``status`` (the `content` group); ``rendering`` serves them.
+erasure), ``shortening``, ``status`` (the `content` group); ``rendering`` serves them.
 """

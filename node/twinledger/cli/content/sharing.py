@@ -51,7 +51,9 @@ twinledger twin share patient-3 pulse member:insurer --keep 1y --devnet D
 @_NAME
 @click.argument("readers", nargs=-1, metavar="[READER]...")
 @click.option(
-    "--keep", metavar="TIME", help="Keep a series' new samples so long: 30d, 10y, forever."
+    "--keep",
+    metavar="TIME",
+    help="Keep a series' new samples so long: 30d, 10y, forever. `twin shorten` reaches old ones.",
 )
 @click.option("--make-private", is_flag=True, help="NAME is a series. Make it private, for good.")
 @rules_consent_option
@@ -193,7 +195,7 @@ def _binding_notes(transactions: list[list[Operation]]) -> list[str]:
     binds = [each.bind_series for each in chain(*transactions) if each.HasField("bind_series")]
     return [
         f"New samples of {', '.join(each.series)} are for {audience(each.readers, each.keep_days)}."
-        " Those recorded so far keep their readers and their retention."
+        " Samples that are dated earlier keep their readers and their retention."
         for each in binds
     ]
 

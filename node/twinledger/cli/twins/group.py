@@ -96,6 +96,10 @@ COMMANDS: Final = {
         "content.sharing",
         "Adds readers to the private properties, files and series at or below NAME.",
     ),
+    "shorten": LazyCommand(
+        "content.shortening",
+        "Shortens the retention of a private series, also for the samples that it has.",
+    ),
     "totals": LazyCommand(
         "twins.totals",
         "Shows the count, minimum, maximum, sum and mean of a series over whole hours.",

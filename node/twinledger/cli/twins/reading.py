@@ -44,7 +44,9 @@ from twinledger.ledger.errors import Code
 from twinledger.ledger.escapes import escape_path, name_entry, path_name
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.private.retention import retention_text, retentions_of
 
 if TYPE_CHECKING:
     from twinledger.cli.twins import devices
@@ -205,9 +207,9 @@ def _print_private_series(twin: Twin, units: Mapping[str, str], full: bool) -> N
         if it.time_us is None:
             text = marks.get(it.error.code, "(unknown)") if it.error else "(no sample)"
         text += " (with gaps)" if it.gaps else ""
-        readers, days = ", ".join(record.latest.standing_readers), record.latest.keep_days
+        readers = ", ".join(record.latest.standing_readers)
         readers += " (until the sale)" if readers and record.current is None else ""
-        kept = plural(days, "day") if days else None
+        kept = retention_text(retentions_of(record.bindings), phrases.time_text) or None
         rows.append((it.name, time_text(it.time_us), text, readers or None, kept))
     click.echo()
     print_table(("SERIES", "LATEST", "LATEST VALUE", "PRIVATE FOR", "KEPT"), rows)

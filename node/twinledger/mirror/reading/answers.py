@@ -18,6 +18,7 @@ from twinledger.proofs.series.gaps import DOUBTS, Gap
 from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
+from twinledger.twins.private.retention import Retention
 from twinledger.twins.records import Origin
 
 SERIES_PREFIX: Final = f"{TELEMETRY}/"
@@ -171,6 +172,7 @@ class PrivateSummary:
         keep_days: How long a day of that period is kept; 0 is for ever.
         erased: Whether that period was erased.
         readable: Whether this mirror gives you that period.
+        retentions: How long the samples of all its periods are kept, oldest first.
         gaps: The periods that you lack; absent if none.
     """
 
@@ -179,6 +181,7 @@ class PrivateSummary:
     keep_days: int
     erased: bool
     readable: bool
+    retentions: tuple[Retention, ...]
     gaps: tuple[Gap, ...] = ()
 
     @property

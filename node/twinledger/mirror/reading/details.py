@@ -42,6 +42,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.proofs.series.gaps import GapKind
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
+from twinledger.twins.private.retention import retentions_of
 from twinledger.twins.records import Origin, TwinRecord
 from twinledger.twins.state_kinds import COMMAND, CONTENT, leaf_records, twin_content
 
@@ -240,6 +241,7 @@ def _private(moment: Moment, series: Bound) -> PrivateSummary:
         *(series.key.removeprefix(SERIES_PREFIX), newest.present_readers, newest.keep_days),
         erased=bool(newest.erased),
         readable=newest not in series.hidden,
+        retentions=retentions_of(series.bindings),
         gaps=gaps.of_series(moment.view, series, latest.until(moment)),
     )
 

@@ -24,7 +24,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs.series.gaps import GapKind, merged
 from twinledger.segments.tree import Excerpt
-from twinledger.twins.private.bindings import PrivateSeries, narrowed
+from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding, narrowed
 from twinledger.twins.private.collections import first_kept_day
 from twinledger.twins.private.days import SegmentEntry
 from twinledger.twins.private.keys import split_key
@@ -154,6 +154,8 @@ class _Reading:
         for number, it in reversed([*enumerate(narrowed(record.bindings))]):
             if it.reach_us <= time_us and it is not record.latest:
                 continue
+            if it.erased and not is_public and _is_begun_again(it, record.bindings[number + 1 :]):
+                continue
             is_later = is_public or it.from_us > time_us
             has_expired = 0 <= time_us < first_kept_day(it.keep_days, now_us) * DAY_US
             if not it.erased and number not in hint.bindings:
@@ -181,3 +183,8 @@ class _Reading:
             to_us, length_us = from_us, length_us * 8
         gaps = (it for it in pages.gaps if it.kind not in (GapKind.PRIVATE, GapKind.ERASED))
         return replace(sample, gaps=tuple(gaps))
+
+
+def _is_begun_again(erased: SeriesBinding, later: Iterable[SeriesBinding]) -> bool:
+    """Returns whether an erased period takes samples again, so that those count in its place."""
+    return any(not it.erased and it.from_us <= erased.from_us < it.to_us for it in later)

@@ -25,6 +25,7 @@ from twinledger.portal.web.headers import PDF, PICTURES
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.catalogue import say
 from twinledger.twins.content.records import Content
+from twinledger.twins.private.retention import retention_text
 
 LISTED_MAX: Final = 100
 _PREVIEWS_MAX: Final = 6
@@ -115,8 +116,8 @@ def absence(series: PrivateSummary) -> str:
 def series_audience(series: PrivateSummary) -> None:
     """Adds who may read a private series, for how long, and what a reader lacks of it."""
     if series.readers:
-        kept = f", kept for {phrases.plural(series.keep_days, 'day')}" if series.keep_days else ""
-        elements.note(f"for {reader_names(series.readers)}{kept}")
+        kept = retention_text(series.retentions, words.moment)
+        elements.note(f"for {reader_names(series.readers)}{f', kept {kept}' if kept else ''}")
     if (series.readable or series.needs_extra) and series.gaps:
         with elements.details(phrases.plural(len(series.gaps), "gap")):
             for each in gaps.warnings(series.gaps[::-1]):

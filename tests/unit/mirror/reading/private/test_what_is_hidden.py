@@ -24,6 +24,7 @@ from twinledger.portal.public.settings import Publication, PublicSettings
 from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.segments.files import SegmentFile
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.private.retention import retention_text
 from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.series.corrections import SampleChange
 
@@ -140,6 +141,15 @@ def test_a_gap_covers_the_sample_of_a_fast_clock_after_a_change_of_readers(site)
     site.bind("vat", BOTH, replaces=True)
     site.kept.catch_up()
     assert kinds(site.ask(samples.page, "vat", "level", from_us=time_us, by=OTHER)) == ["private"]
+
+
+def test_a_twin_shows_the_retention_of_each_period(site):
+    site.bind("vat")
+    site.bind("vat", BOTH, replaces=True)
+    site.bind("vat", BOTH, keep_days=1, replaces=True)
+    site.kept.catch_up()
+    (series,) = site.ask(twins.get, "vat").private_series
+    assert retention_text(series.retentions, lambda _: "then") == "for 1 day; for ever before then"
 
 
 def test_expired_days_are_a_gap(site):
