@@ -108,7 +108,26 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
     help="For FHIR: a public name for the system that the files come from, if your member imports"
     " from several.",
 )
+@click.option(
+    "--share-label",
+    "share_labels",
+    multiple=True,
+    metavar="CODE",
+    help="For FHIR: give other members the resources with this security label, such as R. Repeat"
+    " it for more.",
+)
+@click.option(
+    "--share-narratives",
+    is_flag=True,
+    help="For FHIR: give other members the narratives too, which can hold a patient's name.",
+)
 @private_series_options
+@click.option(
+    "--existing-terms",
+    is_flag=True,
+    help="Apply --for and --keep only to series without readers. The samples of the others get the"
+    " readers and retention of their own time.",
+)
 @ignore_rules_option
 @public_option
 @allow_commands_option

@@ -13,6 +13,12 @@ _CAUSES_MAX: Final = 1_000
 _OTHER_CAUSES: Final = "other causes"
 _UNIT: Final = "in a table, --unit COL=UNIT states a column's unit"
 _VALUE_LENGTH_MAX: Final = 60
+_OTHER_TERMS: Final = advising(
+    "the series has other readers or another retention at this time than you name; to record on"
+    " those terms, add --existing-terms",
+    "existing_terms",
+    Code.READERS_DIFFER,
+)
 
 TWIN_REFUSED: Final = "a twin that it needs is refused"
 """This cause only follows from others, so it is listed last."""
@@ -44,6 +50,11 @@ class Problems:
 def cause_of(error: LedgerError) -> str:
     """Returns the words that all errors with this code share."""
     return Finding(error.code, LedgerError(error.code).summary.removesuffix("."), Weight.STOP)
+
+
+def private_cause_of(error: LedgerError) -> str:
+    """Returns the same for private samples that a plan refuses."""
+    return _OTHER_TERMS if error.code is Code.READERS_DIFFER else cause_of(error)
 
 
 def cause_and_detail(error: LedgerError) -> tuple[str, str]:

@@ -53,12 +53,15 @@ class Imports:
         allow_commands: bool = False,
         readers: Iterable[str] | None = None,
         keep: Keep | None = None,
+        existing_terms: bool = False,
         copies: Count = 0,
         ignore_rules: bool = False,
         design: str = "",
         attach_for: Iterable[str] = (),
         parties: Mapping[str, str] | None = None,
         source: str = "",
+        share_labels: Iterable[str] = (),
+        share_narratives: bool = False,
         entries_max: Count | None = None,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
@@ -79,12 +82,16 @@ class Imports:
                 value, today.
             readers: Make the series private, as in `Twins.record`. Properties then need `public`.
             keep: As in `Twins.record`.
+            existing_terms: Whether `readers` and `keep` are only for series that have no readers.
+                The samples of the others get the terms of their own time.
             copies: As in `Twins.record`.
             ignore_rules: As in `Twins.record`.
             design: The name of the building model that an IFC or Brick file begins or revises.
             attach_for: Attach that file to its design, for these readers, as in `Contents.attach`.
             parties: The member that each party or location in EPCIS events stands for.
             source: A public name for the system that FHIR files come from, if there are several.
+            share_labels: The codes of the FHIR security labels that other members may get.
+            share_narratives: Whether other members get the narratives of FHIR resources.
             entries_max: The most twins, relationships and series, which stay in memory.
             progress: Called with a stage's name, the number done and the total (0 if unknown).
             timeout_seconds: How long to try each read.
@@ -106,12 +113,15 @@ class Imports:
             allow_commands=allow_commands,
             readers=Privacy.of(readers, keep).readers,
             keep=keep,
+            existing_terms=existing_terms,
             copies=copies,
             ignore_rules=ignore_rules,
             design=design,
             attach_for=tuple(attach_for),
             parties=dict(parties or {}),
             source=source,
+            share_labels=tuple(share_labels),
+            share_narratives=share_narratives,
         )
         importer = self._importer(progress, timeout_seconds, entries_max)
         return await importer.plan(sources, mapping, options, choices)

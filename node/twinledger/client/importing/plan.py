@@ -76,11 +76,15 @@ class Choices(NamedTuple):
     attach_for: tuple[str, ...] = ()
     parties: Mapping[str, str] = {}
     source: str = ""
+    existing_terms: bool = False
+    share_labels: tuple[str, ...] = ()
+    share_narratives: bool = False
 
     @property
     def privacy(self) -> Privacy:
         """The readers that are asked for. Raises as `Privacy.of`."""
-        return Privacy.of(self.readers, self.keep, self.copies)
+        privacy = Privacy.of(self.readers, self.keep, self.copies)
+        return privacy._replace(takes_existing_terms=self.existing_terms)
 
 
 def parties_of(texts: Iterable[str]) -> dict[str, str]:

@@ -20,11 +20,14 @@ class Privacy(NamedTuple):
         readers: The named readers, ascending; None unless public series are to become private.
         keep_days: The named retention, where 0 is for ever.
         copies: How many holders must have a segment; 0 for two, or one if there is no other.
+        takes_existing_terms: Whether readers and retention are named only for the series that
+            have none.
     """
 
     readers: tuple[str, ...] | None = None
     keep_days: int | None = None
     copies: int = 0
+    takes_existing_terms: bool = False
 
     @classmethod
     def of(cls, readers: Iterable[str] | None, keep: Keep | None, copies: int = 0) -> "Privacy":

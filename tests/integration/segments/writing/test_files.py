@@ -107,15 +107,13 @@ def test_a_new_public_series_beside_private_ones_must_be_declared(site, clinic, 
     assert values(clinic, twin) == [61, 62]
 
 
-@pytest.mark.parametrize(
-    ("first", "said"), [([], "in PUBLIC"), (["--for", "all"], "stays for all")]
-)
+@pytest.mark.parametrize(("first", "said"), [([], "in PUBLIC"), (["--for", "all"], "is for all")])
 def test_a_file_that_is_repeated_with_other_readers_says_who_has_it(
     site, clinic, twin, table, first, said
 ):
     recorded(site, twin, "pulse", "--csv", table(61), *first)
     assert said in recorded(site, twin, "pulse", "--csv", table(61), "--for", "member:insurer")
-    assert said in str(clinic.imports.plan(table(61), twin=twin, readers=INSURER).warnings)
+    assert said in str(clinic.imports.plan(table(61), twin=twin, readers=INSURER))
 
 
 def test_a_retention_that_is_shorter_than_the_samples_age_is_named(site, twin, table):

@@ -152,8 +152,13 @@ def test_a_client_that_has_missed_the_upgrade_shows_no_value_to_another_member(
 
 def test_old_readers_undo_no_unsharing_that_overtakes_a_segment(site, clinic, twin, monkeypatch):
     after_staging(monkeypatch, site, op.unshare_series(twin, ["pulse"], INSURER))
-    with pytest.warns(LedgerWarning, match="is now for member:clinic"):
-        clinic.twins.record(twin, {"pulse": [(site.now, 1)]}, readers=INSURER)
+    with refused(Code.READERS_DIFFER, "is for member:clinic,"):
+        clinic.twins.record(twin, {"pulse": [(site.now, 0)]}, readers=INSURER)
+    with (
+        pytest.warns(LedgerWarning, match="is now for member:clinic"),
+        clinic.twins.batcher(readers=INSURER) as batcher,
+    ):
+        batcher.add(twin, "pulse", 1)
     assert (values(clinic, twin), readers(clinic, twin)) == ([1], {"pulse": BOTH[:1]})
     with refused(Code.READERS_DIFFER):
         clinic.twins.record(twin, {"pulse": [(site.now, 2)]}, readers=["all"])
@@ -182,8 +187,14 @@ def test_after_a_sale_each_sample_reaches_the_readers_of_its_time(site, clinic, 
     with pytest.warns(LedgerWarning, match="for maker alone"):
         clinic.access.transfer(twin, "maker", authors=[site.identity(), site.identity("maker")])
     maker.access.grant(twin, "identity:clinic/gateway", [Permission.WRITE])
-    with pytest.warns(LedgerWarning, match="is now for member:maker"):
-        gateway.twins.record(twin, {"pulse": [(before, 1), (site.now, 2)]}, readers=INSURER)
+    samples = {"pulse": [(before, 1), (site.now, 2)]}
+    with refused(Code.READERS_DIFFER, "is for member:maker"):
+        gateway.twins.record(twin, samples, readers=INSURER)
+    with (
+        pytest.warns(LedgerWarning, match="is now for member:maker"),
+        gateway.twins.batcher(readers=INSURER) as batcher,
+    ):
+        batcher.record(twin, samples)
     assert (values(site.client("insurer"), twin), values(maker, twin)) == ([1], [2])
 
 

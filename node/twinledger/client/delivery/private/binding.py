@@ -1,8 +1,9 @@
 """Makes the bindings that a flush needs, for many twins in one transaction."""
 
 from collections import defaultdict, deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import aclosing
+from itertools import batched, groupby
 from typing import Final
 
 from twinledger.client.connection.failures import Rejected
@@ -18,10 +19,11 @@ from twinledger.client.sending.write_terms import Binding, KnownTerms
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, member_of
+from twinledger.twins.operations.private_series import SERIES_MAX
 from twinledger.v1.consortium_service_pb2 import ListIdentitiesRequest
 from twinledger.v1.private_series_pb2 import BindSeries
 
-_SERIES_MAX: Final = 64
+_OPERATION_SERIES_MAX: Final = 64
 """The most series in one operation. They fit the smallest transaction."""
 _IDENTITY: Final = "identity:"
 _OF_READERS: Final = (Code.MEMBER_NOT_FOUND, Code.BAD_READERS, Code.READER_LEFT)
@@ -35,7 +37,7 @@ def bind_operations(needed: Mapping[Series, Binding]) -> list[Operation]:
     return [
         _for(BindSeries(twin_id=twin_id, readers=readers, keep_days=days), part)
         for (twin_id, readers, days), names in alike.items()
-        for part in (names[at : at + _SERIES_MAX] for at in range(0, len(names), _SERIES_MAX))
+        for part in batched(names, _OPERATION_SERIES_MAX, strict=False)
     ]
 
 
@@ -57,15 +59,23 @@ def _for(message: BindSeries, series: Iterable[str]) -> Operation:
     return operation
 
 
+def _needs_less_work(rejection: Rejected) -> bool:
+    """Returns whether smaller transactions may succeed. Only execution knows the work of legs."""
+    return rejection.code is Code.TOO_MUCH_REPLACED
+
+
 class Binder:
-    """Sends such operations. A series that cannot be bound stops no other.
+    """Sends such operations.
+
+    A series that cannot be bound stops no other, unless it is strict. Then the bindings of a twin
+    share a transaction, so the ledger takes all or none, and a rejection is raised.
 
     Attributes:
         failures: Why a series was not bound.
     """
 
-    def __init__(self, writer: Writer, seconds: float | None) -> None:
-        self._writer, self._seconds = writer, seconds
+    def __init__(self, writer: Writer, seconds: float | None, *, is_strict: bool = False) -> None:
+        self._writer, self._seconds, self._is_strict = writer, seconds, is_strict
         self._transactions = deque[list[Operation]]()
         self._is_searching = False
         self.failures: dict[Series, LedgerError] = {}
@@ -73,17 +83,34 @@ class Binder:
     async def plan(
         self, operations: Iterable[Operation], new: Mapping[str, str] | None = None
     ) -> None:
-        """Queues operations, without the series that a rule would miss.
+        """Queues the result of `bind_operations`, without the series that a rule would miss.
 
         `new` has the model of each twin that will be created first.
         """
-        session = self._writer.session
-        items = ((str(at), Cost.of(it, session.limits), it) for at, it in enumerate(operations))
-        for transaction in Room.of(session.limits, per_block=PER_BLOCK).pack(items):
+        for transaction in self._packed(operations):
             self.failures |= await blind_rules.of_bindings(
-                session, transaction, new or {}, self._seconds
+                self._writer.session, transaction, new or {}, self._seconds
             )
             self._transactions.append(transaction)
+
+    def _packed(self, operations: Iterable[Operation]) -> Iterator[list[Operation]]:
+        limits, mixed = self._writer.session.limits, list[Operation]()
+
+        def pack(room: Room, part: list[Operation]) -> Iterator[list[Operation]]:
+            return room.pack((str(at), Cost.of(it, limits), it) for at, it in enumerate(part))
+
+        for twin_id, group in groupby(operations, lambda it: it.bind_series.twin_id):
+            own = [*group]
+            count = sum(len(each.bind_series.series) for each in own)
+            if not self._is_strict or len(own) == 1:
+                mixed += own
+            elif count <= SERIES_MAX:
+                yield from pack(Room.of(limits), own)
+            else:
+                detail = f"{twin_id} would get {count:,} private ones, and may have {SERIES_MAX:,}"
+                step = "Spread them over several twins."
+                self._fail(own, LedgerError(Code.TOO_MANY_SERIES, detail, next_step=step))
+        yield from pack(Room.of(limits, per_block=PER_BLOCK), mixed)
 
     async def check_identities(self, named: Iterable[str] | None) -> None:
         """Refuses a mistyped reader, since the right one could never get these samples later."""
@@ -106,11 +133,17 @@ class Binder:
                     return True
         return False
 
-    async def try_out(self) -> None:
-        """Simulates the first transaction, as far as this identity may."""
-        for each in [*self._transactions][:1]:
-            if (left := self._left(each)) and (rejection := await self._doubt(left)):
+    async def try_out(self, *, only_first: bool = False, skipped: Container[str] = ()) -> None:
+        """Simulates the queue as far as this identity may, up to the first rejection.
+
+        It leaves out the `skipped` twins.
+        """
+        for each in [*self._transactions][: 1 if only_first else None]:
+            left = [it for it in self._left(each) if it.bind_series.twin_id not in skipped]
+            rejection = await self._doubt(left) if left else None
+            if rejection and not _needs_less_work(rejection):
                 self._fail([left[rejection.receipt.failed_operation or 0]], rejection)
+                return
 
     async def send(self) -> None:
         """Sends the queue. Each rejection stays in a block, so after one it simulates first."""
@@ -122,6 +155,8 @@ class Binder:
                     raise rejection
                 await self._writer.sender.commit(transaction, self._seconds)
             except Rejected as error:
+                if self._is_strict and not _needs_less_work(error):
+                    raise
                 self._divide(transaction, error)
             except OutcomeUnknown as error:  # a binding may be repeated
                 detail = "no node said whether the series got its readers; no sample was sent"
@@ -148,7 +183,9 @@ class Binder:
         failed = transaction.pop(min(rejection.receipt.failed_operation or 0, len(transaction) - 1))
         message, half = failed.bind_series, len(failed.bind_series.series) // 2
         self._transactions.appendleft(transaction)
-        if rejection.code in _OF_READERS:
+        if transaction and _needs_less_work(rejection):
+            self._transactions.append([failed])
+        elif rejection.code in _OF_READERS:
             waiting = (it for each in self._transactions for it in each)
             alike = [it for it in waiting if it.bind_series.readers == message.readers]
             self._fail([failed, *alike], rejection)

@@ -1,7 +1,8 @@
 """Decides whether a writer's readers fit a series, and which binding it may make. It is pure.
 
-The ledger's bindings govern. Named readers only make a binding where there is none, so a gateway
-with old settings undoes neither an unsharing, nor an erasure, nor a sale.
+Named readers only make a binding where there is none, so no write undoes an unsharing, an erasure
+or a sale. A sample whose binding has other terms than the named ones is refused. Only a stream goes
+on when the owner has replaced its terms, since its settings are older than that decision.
 """
 
 from collections.abc import Sequence
@@ -10,9 +11,11 @@ from typing import NamedTuple
 from twinledger.client.private_series.privacy import Privacy, audience
 from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.inputs.findings import Finding
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code
 from twinledger.twins.private.collections import collection_id
+from twinledger.twins.series.totals import CALENDAR_END_US
 
 
 class Fault(NamedTuple):
@@ -32,12 +35,14 @@ class Chooser(NamedTuple):
         subjects: The readers that would stand for it.
         seen_height: The erasures up to this height were there when a person or a single call named
             the readers. It is 0 for a stream.
+        is_stream: Whether its options are standing settings, as a batcher's or an outbox's are.
     """
 
     privacy: Privacy
     member: str
     subjects: Sequence[str]
     seen_height: int
+    is_stream: bool = False
 
     def names(self, binding: Binding) -> bool:
         """Returns whether the writer has asked for nothing other than a binding has."""
@@ -47,26 +52,23 @@ class Chooser(NamedTuple):
         forms = asked.completed(owner), asked.completed(owner, self.member, self.subjects)
         return not asked.readers or binding.standing_readers in forms
 
-    def mismatch(self, terms: SeriesTerms) -> Fault | None:
-        """Returns READERS_DIFFER if the series has bindings, and the writer names none of them."""
-        visible = [each for each in terms.bindings if each.owner]
-        if not visible or any(map(self.names, visible)):
+    def mismatch(self, terms: SeriesTerms, binding: Binding, time_us: int) -> Fault | None:
+        """Returns READERS_DIFFER unless this writer's sample of a time may go into a binding."""
+        if self.names(binding) or self.privacy.takes_existing_terms:
             return None
-        return _differs(terms.latest if terms.latest in visible else visible[-1])
+        named_from_us = [it.from_us for it in terms.bindings if it.owner and self.names(it)]
+        if self.is_stream and named_from_us and max(named_from_us) <= time_us:
+            return None
+        return _differs_in_period(binding)
 
     def unheeded(self, terms: SeriesTerms, twin_id: str) -> list[Finding]:
-        """Returns a warning if the named readers are not those of samples that are all there."""
-        subject, latest = f"{twin_id}'s {terms.name}", terms.latest
-        if latest is None and terms.has_public:
-            text = f"what {subject} already has stays in PUBLIC, for ever."
-            if not terms.is_private:
-                text += " The series becomes private only with a new sample that names readers."
-            return [Finding("STAYS_PUBLIC", text, twin=twin_id)]
-        if latest and latest.owner and not latest.erased and not self.names(latest):
-            text = f"{subject} stays for {audience(latest.standing_readers, latest.keep_days)}."
-            text += " Recording its samples again does not change that."
-            return [Finding(Code.READERS_DIFFER, text, twin=twin_id)]
-        return []
+        """Returns a warning if readers are named for samples that are all there, in public."""
+        if terms.bindings or not terms.has_public:
+            return []
+        text = f"what {twin_id}'s {terms.name} already has stays in PUBLIC, for ever."
+        if not terms.is_private:
+            text += " The series becomes private only with a new sample that names readers."
+        return [Finding("STAYS_PUBLIC", text, twin=twin_id)]
 
     def new_binding(self, terms: SeriesTerms, new: Binding) -> Binding | Fault:
         """Completes the terms of the next binding, for a series without a current one."""
@@ -81,7 +83,7 @@ class Chooser(NamedTuple):
             return Fault(Code.SERIES_NOT_BOUND, text)
         if latest and latest.sold and not (asked.is_asked and self.member == new.owner):
             readers = new.readers or (f"member:{new.owner}",)
-            return self.mismatch(terms) or _with_readers(new, readers, new.keep_days)
+            return _with_readers(new, readers, new.keep_days)
         return self._as_named(terms, new)
 
     def _as_named(self, terms: SeriesTerms, new: Binding) -> Binding | Fault:
@@ -93,7 +95,7 @@ class Chooser(NamedTuple):
             return Fault(Code.BAD_READERS, f" would have more than {READERS_MAX}")
         if not terms.manages:
             if new.readers:
-                return _differs(new)
+                return new if asked.takes_existing_terms else _differs(new)
             if readers != (f"member:{new.owner}",) if terms.bindings else terms.has_public:
                 text = " has samples, so an admin or operator of its owner must name its readers"
                 return Fault(Code.ACCESS_DENIED, text)
@@ -125,6 +127,24 @@ def refusal_of(binding: Binding) -> Fault:
 def _with_readers(new: Binding, readers: tuple[str, ...], keep_days: int) -> Binding:
     collection = collection_id(new.owner, readers, keep_days)
     return new._replace(collection=collection, readers=readers, keep_days=keep_days)
+
+
+def _differs_in_period(binding: Binding) -> Fault:
+    text = f" is for {audience(binding.standing_readers, binding.keep_days)}"
+    if not binding.keep_days:
+        text += ", kept for ever"
+    limits = []
+    if binding.from_us:
+        limits.append(f"from {Timestamp(binding.from_us).isoformat()} on")
+    if binding.to_us < CALENDAR_END_US:
+        limits.append(f"before {Timestamp(binding.to_us).isoformat()}")
+    if limits:
+        text += f", in its samples dated {' and '.join(limits)}"
+    advice = (
+        "To record these samples on those terms, leave out --for and --keep; in a program, pass"
+        " readers=[] and no keep (docs/private-series.md#whose-readers-count)."
+    )
+    return Fault(Code.READERS_DIFFER, text, advice)
 
 
 def _differs(binding: Binding) -> Fault:

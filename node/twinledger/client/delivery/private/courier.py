@@ -66,10 +66,13 @@ class PrivateCourier:
         """Takes `Chooser.seen_height`, or None for the present. If strict, a refusal is raised."""
         self._writer, self._privacy, self._seconds = writer, privacy, seconds
         self._seen_height, self._is_strict = seen_height, is_strict
+        self._is_stream = seen_height == 0 and not is_strict
         self._member = member_of(writer.sender.signer().identity)
         self._failures: dict[Series, LedgerError] = {}
         self._failures_end_at = 0.0
         self._binder = Binder(writer, seconds)
+        self._sorter: Sorter | None = None
+        """That of the last check, if it waits for `binds`."""
         self._legs = LegScreen(writer.session, seconds)
         self._note = lru_cache(1024)(lambda finding: warn([finding], may_raise=False))
         self.terms: KnownTerms = KnownTerms(
@@ -98,10 +101,14 @@ class PrivateCourier:
     @property
     def chooser(self) -> Chooser:
         """Decides about this writer's bindings."""
-        return Chooser(self._privacy, self._member, self.terms.subjects, self._seen_height or 0)
+        subjects, seen_height = self.terms.subjects, self._seen_height or 0
+        return Chooser(self._privacy, self._member, subjects, seen_height, self._is_stream)
 
     async def check(self, weight_max: int = WEIGHT_MAX) -> Sorter:
-        """Turns `runs` into parcels and refusals, unless there are `binds`. It sends nothing."""
+        """Turns `runs` into parcels and refusals, unless there are `binds`. It sends nothing.
+
+        If strict, it simulates the first transaction of `binds`, which has all those of a call.
+        """
         models = {each: await self._writer.planner.models.get(each) for each in self.terms.models}
         runs, barred = await self._legs.split(self.terms, self.runs)
         if barred and self._is_strict:
@@ -114,10 +121,12 @@ class PrivateCourier:
             raise sorter.refused[0].error
         needed = {it: new for it, new in sorter.needed.items() if it not in self._failures}
         self.binds = bind_operations(needed)
-        self._binder = Binder(self._writer, self._seconds)
+        self._binder = Binder(self._writer, self._seconds, is_strict=self._is_strict)
         await self._binder.plan(self.binds)
         if self._seen_height:  # a stream's reader may be admitted later
             await self._binder.check_identities(self._privacy.readers)
+        if self._is_strict and not self._binder.failures:
+            await self._binder.try_out(only_first=True)
         failures = self._failures | self._binder.failures
         if failed := sorter.needed.keys() & failures.keys():
             if self._is_strict:
@@ -131,13 +140,8 @@ class PrivateCourier:
             self.parcels += sorter.parcels(weight_max)
             self.refused += sorter.refused
             self.runs = []
+        self._sorter = sorter if self.binds else None
         return sorter
-
-    async def try_out(self) -> None:
-        """After `check`, raises what a simulation of the first bindings shows."""
-        await self._binder.try_out()
-        for error in self._binder.failures.values():
-            raise error
 
     async def _notes_of_bindings(self) -> list[Finding]:
         notes, session = notes_of(self.binds, self.terms), self._writer.session
@@ -148,6 +152,8 @@ class PrivateCourier:
     async def deliver(self, send: SendRuns, *, together: bool = False) -> None:
         """After `check`, binds and sends until nothing is left; if `together`, all or nothing."""
         attempts, weight_max = 0, WEIGHT_MAX
+        if together and self._sorter:
+            _require_together(len([*self._sorter.parcels()]))
         while self.runs or self.parcels:
             if self.runs:
                 await self._binder.send()
@@ -177,10 +183,7 @@ class PrivateCourier:
 
     async def _commit(self, send: SendRuns, count: int) -> bool:
         """Returns whether the first parcels are settled."""
-        if count > _TOGETHER_MAX:
-            detail = f"one transaction takes private samples of at most {_TOGETHER_MAX} days"
-            detail += ", where a day counts once for each list of readers"
-            raise LedgerError(Code.TOO_LARGE, detail)
+        _require_together(count)
         parcels = [self.parcels[at] for at in range(count)]
         runs, terms = (
             [it for each in parcels for it in each.runs],
@@ -208,3 +211,11 @@ class PrivateCourier:
         runs = [*(it for each in self.parcels for it in each.runs), *self.runs]
         self.parcels, self.runs = deque(), []
         return runs
+
+
+def _require_together(parcels: int) -> None:
+    """Raises TOO_LARGE unless so many parcels fit one transaction."""
+    if parcels > _TOGETHER_MAX:
+        detail = f"one transaction takes private samples of at most {_TOGETHER_MAX} days"
+        detail += ", where a day counts once for each list of readers"
+        raise LedgerError(Code.TOO_LARGE, detail)

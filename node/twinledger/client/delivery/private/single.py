@@ -8,6 +8,7 @@ from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.committing import submit_surely
 from twinledger.client.delivery.private.courier import PrivateCourier
 from twinledger.client.delivery.private.repeats import checked_times
+from twinledger.client.delivery.private.sorting import under_other_terms
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
@@ -71,10 +72,16 @@ class PrivateWrite:
             async with checked_times(
                 self._writer, self._names[0], self._samples, None, dry_run=True
             ):
-                await self._courier.try_out()
+                pass  # it warns on entering
         segments = [CommitSegment(collection=it.binding.collection, day=it.day) for it in parcels]
         operations = [*self._courier.binds, *(Operation(commit_segment=each) for each in segments)]
         return Outlook(operations, [*dict.fromkeys(each.binding for each in parcels)])
+
+    def require_named_terms(self, samples: Samples) -> None:
+        """Raises READERS_DIFFER unless the named terms apply to samples, recorded or not."""
+        runs = [Run(*self._names, samples, ())] if samples else []
+        for each in under_other_terms(self._courier.terms, self._courier.chooser, runs):
+            raise each.error
 
     def skip(self) -> None:
         """Warns if the named readers have no effect, since no sample is new."""

@@ -34,6 +34,8 @@ WEIGHT_MAX: Final = 500_000
 """So many numbers fit every limit of a segment, however badly they compress."""
 _NUMBER_BYTES: Final = 16
 _DOUBLES: Final = frozenset({float})
+NO_MODELS: Final = defaultdict[str, None](lambda: None)
+"""For a sorter whose values need no check."""
 _AHEAD: Final = Fault(Code.BAD_SAMPLE_TIME, " gets a sample from the future")
 
 _Piece: TypeAlias = tuple[int, Run, list[Any], int]
@@ -171,10 +173,10 @@ class Sorter:
     def _periods_of(self, terms: SeriesTerms, twin_id: str) -> tuple[list[int], list[_Period]]:
         """Returns the times at which the fate of a sample changes, and the periods around them."""
         chooser, unbound = self._chooser, Fault(Code.SERIES_NOT_BOUND)
-        planned, mismatch = terms, chooser.mismatch(terms)
+        planned = terms
         new = terms.next and chooser.new_binding(terms, terms.next)
         if isinstance(new, Binding):
-            planned, mismatch = replace(terms, bindings=(*terms.bindings, new)), None
+            planned = replace(terms, bindings=(*terms.bindings, new))
         elif new:
             unbound = new
         gone = planned.gone(self._known.time_us, chooser.seen_height)
@@ -185,26 +187,29 @@ class Sorter:
             if any(time_us in each for each in gone):
                 is_old = of_time and not any(it.erased for it in planned.bindings)
                 return _Period(too_old(of_time[-1].keep_days) if is_old else ERASED)
-            if mismatch or time_us >= ahead_us:
-                return _Period(mismatch or _AHEAD)
+            if time_us >= ahead_us:
+                return _Period(_AHEAD)
             if binding := next((it for it in reversed(of_time) if not it.closed), None):
-                return self._period(terms, binding)
+                if binding.refusal:
+                    return _Period(refusal_of(binding))
+                mismatch = chooser.mismatch(planned, binding, time_us)
+                return _Period(mismatch) if mismatch else self._period(terms, binding)
             return _Period(ERASED if any(it.erased for it in of_time) else unbound)
 
         spans = [*gone, *(range(it.from_us, it.to_us) for it in planned.bindings)]
         borders_us = sorted({ahead_us, *(end for it in spans for end in (it.start, it.stop))})
+        periods = [*map(period, [-1, *borders_us])]
         latest = planned.latest
-        if latest and not (mismatch or latest.closed or latest.refusal or chooser.names(latest)):
+        is_taken = any(it.target is latest for it in periods)
+        if chooser.is_stream and latest and is_taken and not chooser.names(latest):
             readers = audience(latest.standing_readers, latest.keep_days)
             text = f"{twin_id}'s {terms.name} is now for {readers}."
             text += " That counts, and not what you named."
             self.notes.append(Finding(Code.READERS_DIFFER, text, Weight.NOTE, twin=twin_id))
-        self._periods[terms] = borders_us, [*map(period, [-1, *borders_us])]
+        self._periods[terms] = borders_us, periods
         return self._periods[terms]
 
     def _period(self, terms: SeriesTerms, binding: Binding) -> _Period:
-        if binding.refusal:
-            return _Period(refusal_of(binding))
         takes_doubles = True
         if model := self._model(binding):
             try:
@@ -234,6 +239,16 @@ class Sorter:
             self.refused.append(Refusal(picked(run, [*misfits]), next(iter(misfits.values()))))
             run = picked(run, [each for each in range(len(values)) if each not in misfits])
         return key, run, stored, _weight(stored)
+
+
+def under_other_terms(known: KnownTerms, chooser: Chooser, runs: Iterable[Run]) -> list[Refusal]:
+    """Returns the samples to which the named terms do not apply, whether recorded or not."""
+    sorter = Sorter(known, chooser, NO_MODELS)
+    for run in runs:
+        bindings = known.twins[run.twin_id].series[run.series].bindings
+        if not all(map(chooser.names, bindings)):
+            sorter.add([run])
+    return [each for each in sorter.refused if each.error.code is Code.READERS_DIFFER]
 
 
 def stored_value(model: ResolvedModel, series: str, value: Any) -> Any:

@@ -15,7 +15,7 @@ from twinledger.client.connection.warning import redirected
 from twinledger.client.content.fhir.dossiers import REASON, Dossier
 from twinledger.client.content.fhir.register import Register
 from twinledger.client.importing.comparison import Comparison
-from twinledger.client.importing.findings import cause_of
+from twinledger.client.importing.findings import private_cause_of
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.samples.private import PrivatePlan, unseen_periods
 from twinledger.client.importing.staging import StagedSeries
@@ -214,7 +214,7 @@ class SeriesComparison:
             count = sum(len(each.lines) for each in hours)
             if refusals := private.refusals(series, hours):
                 error = refusals[0][1]
-                self._refuse(series.position, cause_of(error), error.detail, count)
+                self._refuse(series.position, private_cause_of(error), error.detail, count)
             elif count:
                 staging.spool.add_outgoing(series.number, hours)
                 comparison.new["samples"] += count

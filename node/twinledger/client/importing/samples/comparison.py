@@ -15,7 +15,7 @@ from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import (
     TWIN_REFUSED,
     cause_and_detail,
-    cause_of,
+    private_cause_of,
     value_text,
 )
 from twinledger.client.importing.lookups import whole
@@ -52,6 +52,7 @@ from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.twins.series.corrections import SampleChange
 
 if TYPE_CHECKING:
+    from twinledger.client.delivery.loads import Run
     from twinledger.client.importing.samples.private import PrivatePlan
 
 _UNSEEN: Final = "the series may have private samples of this time that you cannot read now"
@@ -152,19 +153,26 @@ class SampleComparison:
     def _takeable(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
         """Refuses the new samples that a private series would not take, and returns the others."""
         private = self._private_of(series)
-        if not (private and (refusals := private.refusals(series, hours))):
+        return self._unrefused(hours, private.refusals(series, hours)) if private else hours
+
+    def _unrefused(
+        self, hours: list[Hour], refusals: "list[tuple[Run, LedgerError]]"
+    ) -> list[Hour]:
+        if not refusals:
             return hours
         by_start, refused = {start_of(it): it for it in hours}, defaultdict[int, set[int]](set)
         for run, error in refusals:
             refused[start := hour_of(run.samples.times_us[0])].update(run.sources)
             position = self._position(by_start[start], run.sources[0])
-            self._refuse(position, cause_of(error), error.detail, count=len(run.sources))
+            self._refuse(position, private_cause_of(error), error.detail, count=len(run.sources))
         kept = (_without(hour, refused[start]) for start, hour in by_start.items())
         return [each for each in kept if each.lines]
 
     async def _new_private(
         self, private: "PrivatePlan", series: StagedSeries, hours: list[Hour]
     ) -> list[Hour]:
+        if not (hours := self._unrefused(hours, private.under_other_terms(series, hours))):
+            return []
         held, new = await private.held(series, hours), []
         for hour in hours:
             rest = self._missing(series, hour, held.by_hour.get(start_of(hour), ()), held.former)

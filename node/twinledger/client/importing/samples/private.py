@@ -4,7 +4,7 @@ Their values stay in this process until they are staged. So no simulation or reh
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -13,7 +13,7 @@ from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
 from twinledger.client.delivery.private.choosing import Chooser
-from twinledger.client.delivery.private.sorting import Sorter
+from twinledger.client.delivery.private.sorting import NO_MODELS, Sorter, under_other_terms
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.spool import Hour
@@ -36,8 +36,6 @@ from twinledger.twins.private.collections import collection_id, named_holders
 from twinledger.twins.private.defaults import decode_private_models, private_models_key
 
 _LISTED_MAX: Final = 8
-_NO_MODELS: Final = defaultdict[str, None](lambda: None)
-"""The comparison has fitted each value, to the model that its twin will have by then."""
 
 
 class Held(NamedTuple):
@@ -57,6 +55,12 @@ class Held(NamedTuple):
 def unseen_periods(samples: Samples) -> list[range]:
     """Returns the gaps of a read in which recording a sample again could count it twice."""
     return [range(it.from_us, it.to_us) for it in samples.gaps if it.kind in ("private", "missing")]
+
+
+def _runs(series: StagedSeries, hours: list[Hour]) -> Iterator[Run]:
+    for each in hours:
+        samples = checked_samples(each.times_us, each.values)
+        yield Run(series.twin_id, series.path, samples, range(len(each.lines)))
 
 
 class PrivatePlan:
@@ -132,6 +136,10 @@ class PrivatePlan:
         staging = self._staging
         return Chooser(staging.privacy, self._member, self._known.subjects, staging.seen_height)
 
+    def _chooser_of(self, series: StagedSeries) -> Chooser:
+        privacy = self._staging.privacy._replace(keep_days=series.keep_days)
+        return self._chooser._replace(privacy=privacy)
+
     def may_be_oversight(self, series: StagedSeries) -> bool:
         """Returns whether a file would begin a public series on a twin with private ones."""
         has_private = bool(self._known.twins[series.twin_id].number)
@@ -171,18 +179,20 @@ class PrivatePlan:
             by_hour[hour_of(sample[0])].append(sample)
         return Held(by_hour, former, unseen_periods(samples))
 
+    def under_other_terms(
+        self, series: StagedSeries, hours: list[Hour]
+    ) -> list[tuple[Run, LedgerError]]:
+        """Returns the samples to which the named terms do not apply, as `refusals` does."""
+        return [*under_other_terms(self._known, self._chooser_of(series), _runs(series, hours))]
+
     def refusals(self, series: StagedSeries, hours: list[Hour]) -> list[tuple[Run, LedgerError]]:
         """Returns the new samples that would not count. Their sources are their indexes."""
-        key = series.twin_id, series.path
-        privacy = self._staging.privacy._replace(keep_days=series.keep_days)
-        sorter = Sorter(self._known, self._chooser._replace(privacy=privacy), _NO_MODELS)
-        sorter.add(Run(*key, checked_samples(*it[:2]), range(len(it.lines))) for it in hours)
+        # The comparison has fitted each value, to the model that its twin will have by then.
+        sorter = Sorter(self._known, self._chooser_of(series), NO_MODELS)
+        sorter.add(_runs(series, hours))
         self._needed |= sorter.needed
         if hours:
-            self._with_new.add(key)
-        self._comparison.warnings += (
-            sorter.notes if len(self._comparison.warnings) < _LISTED_MAX else ()
-        )
+            self._with_new.add((series.twin_id, series.path))
         for it in sorter.parcels():
             self._counts[it.binding.standing_readers, it.binding.keep_days] += sum(
                 len(run.sources) for run in it.runs
@@ -204,14 +214,14 @@ class PrivatePlan:
         complete = map(self._staging.series.__getitem__, self._staging.private - self._with_new)
         unheeded = (self._chooser.unheeded(self._terms(it), it.twin_id) for it in complete)
         comparison.warnings += sorted(it for each in unheeded for it in each)[:_LISTED_MAX]
-        binder = Binder(self._writer, self._seconds)
+        binder = Binder(self._writer, self._seconds, is_strict=True)
         new = {
             it: model for it, model in comparison.models.items() if it not in comparison.existing
         }
         await binder.plan(binds, new)
         await binder.check_identities(self._staging.privacy.readers)
-        if not (binder.failures or new):
-            await binder.try_out()
+        if not binder.failures:  # a twin that is yet to be made or migrated cannot be tried
+            await binder.try_out(skipped=new.keys() | self._staging.routes.keys())
         comparison.stop = comparison.stop or next(iter(binder.failures.values()), None)
         readers = {it for each in self._needed.values() for it in each.readers}
         if unknown := sorted(named_holders(readers).difference(members)):
