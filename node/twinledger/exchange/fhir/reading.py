@@ -6,6 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.exchange.fhir.elements import objects, text, wrong_type
 from twinledger.exchange.fhir.resources import KINDS, Resource
+from twinledger.exchange.fhir.sensitive import meta_labels
 from twinledger.exchange.records import (
     Fate,
     Item,
@@ -29,11 +30,13 @@ class Entry(NamedTuple):
         position: Its line, or that of its bundle.
         number: Its number in the outermost bundle or list, from 1; 0 if it is in none.
         resource: The resource.
+        labels: The security labels of the bundles around it.
     """
 
     position: Position
     number: int
     resource: Resource
+    labels: frozenset[str] = frozenset()
 
     @property
     def exact_position(self) -> Position:
@@ -46,18 +49,20 @@ def read_fhir(values: Iterable[tuple[Position, Any]]) -> Iterator[Record]:
     for position, value in values:
         items = enumerate(value, start=1) if isinstance(value, list) else [(0, value)]
         for number, item in items:
-            yield from _records(position, number, {"resource": item}, 0)
+            yield from _records(position, number, {"resource": item}, 0, frozenset())
 
 
-def _records(position: Position, number: int, entry: Any, depth: int) -> Iterator[Record]:
+def _records(
+    position: Position, number: int, entry: Any, depth: int, labels: frozenset[str]
+) -> Iterator[Record]:
     try:
         kind = _kind(entry)
         if kind == "Bundle":
-            yield from _bundle(position, number, entry["resource"], depth)
+            yield from _bundle(position, number, entry["resource"], depth, labels)
             return
         if kind in KINDS:
             resource = Resource.of(entry["resource"], text(entry, "fullUrl"))
-            yield StandardEntry("FHIR", position, Entry(position, number, resource))
+            yield StandardEntry("FHIR", position, Entry(position, number, resource, labels))
         else:
             yield from _left_out(kind, entry)
     except ValueError as error:
@@ -83,7 +88,7 @@ def _kind(entry: Any) -> str:
 
 
 def _bundle(
-    position: Position, number: int, bundle: dict[str, Any], depth: int
+    position: Position, number: int, bundle: dict[str, Any], depth: int, labels: frozenset[str]
 ) -> Iterator[Record]:
     entries = bundle.get("entry", [])
     if not isinstance(entries, list):
@@ -92,8 +97,9 @@ def _bundle(
         raise ValueError(f"bundles are nested more than {_BUNDLE_DEPTH_MAX} levels deep")
     if any(link.get("relation") == "next" for link in objects(bundle, "link")):
         yield Note(f"{position.file}: it links to a next page, which is not fetched")
+    labels |= meta_labels(bundle)
     for own, entry in enumerate(entries, start=1):
-        yield from _records(position, number or own, entry, depth + 1)
+        yield from _records(position, number or own, entry, depth + 1, labels)
 
 
 def _left_out(kind: str, entry: dict[str, Any]) -> Iterator[Record]:

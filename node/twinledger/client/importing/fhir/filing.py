@@ -18,6 +18,7 @@ from twinledger.client.content.fhir.register import MENTION, Register
 from twinledger.client.content.fhir.wording import MOVED, sentences
 from twinledger.client.content.series import TOP
 from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.fhir.withholding import Withholding, label_refusal
 from twinledger.client.importing.plan import OnConflict
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, Subject
@@ -70,9 +71,9 @@ def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
     """Returns the Patients and Devices, and then the Observations, each in the files' order."""
     twin_of, aliases = cache(register.twin_of), defaultdict[object, set[str]](set)
     subjects = [each for each in entries if each.resource.kind != OBSERVATION]
-    for position, _, resource in subjects:
-        for key in (*resource.aliases, (position, resource.full_url)):
-            aliases[key].add(twin_of(resource.name))
+    for each in subjects:
+        for key in (*each.resource.aliases, (each.position, each.resource.full_url)):
+            aliases[key].add(twin_of(each.resource.name))
 
     def twins_of(entry: Entry) -> tuple[str, ...]:
         """A urn of the same bundle counts first, then the import, and then earlier imports."""
@@ -132,9 +133,11 @@ class Filing:
         dossiers: Mapping[str, Dossier],
         readers: tuple[str, ...],
         located: Iterable[Located],
+        withholding: Withholding,
     ) -> None:
         self._comparison, self._register, self._dossiers = comparison, register, dossiers
-        self._readers = readers
+        self._readers, self._withholding = readers, withholding
+        self._subject_labels = cache(self._stored_subject_labels)
         self._last = {each.name: each for each in located if not each.fault}
         self._doubtful: set[str] = set()
         self.obstacle: Callable[[str, str], str] = cache(self._obstacle_of)
@@ -146,7 +149,7 @@ class Filing:
     def add(self, located: Located) -> None:
         """Files one resource, and counts its fate."""
         entry, accounts = located.entry, self._comparison.accounts
-        if cause := located.fault or self._fault(located):
+        if cause := located.fault or self._withheld(located) or self._fault(located):
             fate = self._refuse(located, cause)
         else:
             fate = self._file(located)
@@ -177,6 +180,22 @@ class Filing:
             return Relation.ANOTHER.value
         latest_us = self._comparison.compared_at_us + SAMPLE_LEAD_US_MAX
         return _FUTURE if any(it.time_us > latest_us for it in resource.results) else ""
+
+    def _withheld(self, located: Located) -> str:
+        """Returns why others may not get a resource. A subject's labels hold for its results."""
+        entry, of_subject = located.entry, self._subject_labels(located.twin_id)
+        labels = self._withholding.labels(entry.resource, entry.labels)
+        if entry.resource.kind == OBSERVATION:
+            labels |= of_subject
+        else:
+            of_subject.update(labels)
+        if labels:
+            return label_refusal(sorted(labels))
+        return self._withholding.narrative_refusal(entry.resource)
+
+    def _stored_subject_labels(self, twin_id: str) -> set[str]:
+        subjects = (it for it in self._dossiers[twin_id].present() if it.kind != OBSERVATION)
+        return {label for each in subjects for label in self._withholding.labels(each)}
 
     def _is_erased(self, located: Located, others: Iterable[Dossier]) -> bool:
         """Returns whether a resource is an erased patient's, and no other twin has to lose it."""
@@ -249,6 +268,8 @@ class Filing:
         def compared(it: Located) -> Relation:
             is_back = _has_left(self._dossiers[it.twin_id], it.name)
             has_moved = known[-1][0] != it.twin_id
+            if not has_moved and self._withholding.is_stored_alike(it.entry.resource, versions[-1]):
+                return Relation.SAME
             return relation(it.entry.resource, versions, has_moved=has_moved, is_back=is_back)
 
         outcome, resource = compared(located), located.entry.resource

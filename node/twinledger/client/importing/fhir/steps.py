@@ -4,6 +4,7 @@ import asyncio
 import re
 import secrets
 from functools import cached_property
+from operator import is_not
 from typing import Any, Final
 
 from twinledger.client import operations
@@ -31,6 +32,7 @@ from twinledger.client.importing.fhir.updates import (
     send_register,
     send_update,
 )
+from twinledger.client.importing.fhir.withholding import Withholding
 from twinledger.client.importing.lookups import existing_twins, whole
 from twinledger.client.importing.plan import Choices, OnConflict
 from twinledger.client.importing.staging import Staging
@@ -54,6 +56,10 @@ _MOVED: Final = (
     " corrections keep their numbers"
 )
 _VISIBLE: Final = "every member sees in which hours a twin has results, and when one is corrected"
+_WITHOUT_NARRATIVES: Final = (
+    "resources that lose their narrative or their patient's display, which can hold a name: {:,};"
+    " --share-narratives keeps those"
+)
 _TURN: Final = 1_000
 """After so many resources the event loop gets a turn."""
 
@@ -62,6 +68,9 @@ class FhirImport(Standard):
     """Imports Patient, Device and Observation resources. Each comparison replaces the last."""
 
     _register: Register
+    _withholding: Withholding
+    _narratives: int
+    """How many resources are stored without their narrative."""
     _located: list[Located]
     _updates: dict[str, Update]
     _leftovers: dict[str, set[str]]
@@ -80,14 +89,18 @@ class FhirImport(Standard):
         self._register = Register(member, self.choices.source, self._new_key)
         opener = Opener(client.session)
         await self._register.read(client.session, client.reads, opener, self.timeout_seconds)
-        self._located = locate([each.content for each in self.entries], self._register)
+        self._withholding = Withholding.of(self.choices, member)
+        given = [each.content for each in self.entries]
+        entries = [*map(self._withholding.stored, given)]
+        self._narratives = sum(map(is_not, entries, given, strict=True))
+        self._located = locate(entries, self._register)
 
     async def compare(self, client: Client, comparison: Comparison) -> None:
         """Plans the twins, their files and values, and their series."""
         register, opener = self._register, Opener(client.session)
         readers = await self._readers(client, opener)
         dossiers = await self._dossiers(client, opener)
-        filing = Filing(comparison, register, dossiers, readers, self._located)
+        filing = Filing(comparison, register, dossiers, readers, self._located, self._withholding)
         # A result that moves to an erased patient is known only by its version in another twin.
         erased = {twin_id for twin_id, each in dossiers.items() if each.is_erased}
         for number, each in enumerate(sorted(self._located, key=lambda it: it.twin_id in erased)):
@@ -192,6 +205,8 @@ class FhirImport(Standard):
         if not self._updates:
             return
         comparison.notes.append(f"the resources are private, for {', '.join(readers)}")
+        if self._narratives:
+            comparison.notes.append(_WITHOUT_NARRATIVES.format(self._narratives))
         comparison.notes.append(_VISIBLE)
         comparison.new.update(files=register.log.change_count)
         if register.is_new:

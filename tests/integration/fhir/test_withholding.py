@@ -1,0 +1,81 @@
+"""Another member gets no labelled resource and no narrative, unless the import says so."""
+
+import json
+
+import pytest
+
+from tests.support.cli.commands import invoke
+from tests.support.exchange.fhir import NINE, bundle, observation, patient, write_ndjson
+from twinledger.client import Code, LedgerError
+
+INSURER = ["member:insurer"]
+CONFIDENTIALITY = "http://terminology.hl7.org/CodeSystem/v3-Confidentiality"
+NARRATIVE = {"status": "generated", "div": "<div>Pulse of Augusta Lovelace</div>"}
+
+
+def labelled(*codes):
+    return {"security": [{"system": CONFIDENTIALITY, "code": each} for each in codes]}
+
+
+def test_a_restricted_result_is_refused_until_its_label_is_named(site, clinic):
+    normal = observation("o1", 61, meta=labelled("N"))
+    restricted = observation("o2", 62, meta=labelled("R"), effectiveDateTime=NINE)
+    file = write_ndjson(clinic.folder / "lab.ndjson", normal, restricted)
+    words = "import", file, "--for", "member:insurer", "--source", clinic.source, "--yes"
+    words += "--profile", site.profile_file()
+    height = clinic.ledger.linearize()
+    assert "security label R; to give it to another member, add --share-label R" in (
+        invoke(*words, "--share-label", "V").output
+    )
+    assert clinic.ledger.linearize() == height
+    invoke(*words, "--skip-refused")
+    assert clinic.samples() == [(8, 61)]
+    assert '"o2"' not in clinic.export("seen.json", site.client("insurer"))[0].read_text()
+    invoke(*words, "--share-label", "R")
+    assert clinic.samples() == [(8, 61), (9, 62)]
+
+
+def test_the_label_of_a_bundle_or_a_patient_holds_for_its_results(clinic):
+    def refused_count(*resources):
+        plan = clinic.plan(*resources, readers=INSURER)
+        assert all("security label V" in each.cause for each in plan.refusals)
+        return sum(each.count for each in plan.refusals)
+
+    assert refused_count(bundle(bundle(observation())) | {"meta": labelled("V")}) == 1
+    assert refused_count(observation(), patient(meta=labelled("V"))) == 2
+    clinic.load(patient(meta=labelled("V")))
+    assert refused_count(observation()) == 1
+
+
+def test_a_narrative_stays_with_the_own_member_unless_it_is_shared(site, clinic):
+    def result(number, **more):
+        subject = {"reference": f"Patient/p{number}", "display": "Augusta Lovelace"}
+        return observation(f"o{number}", subject=subject, text=NARRATIVE, **more)
+
+    def named_in(ledger):
+        entries = json.loads(clinic.export("out.json", ledger)[0].read_text())["entry"]
+        return {it["resource"]["id"]: json.dumps(it).count("Lovelace") for it in entries}
+
+    assert "--share-narratives" in str(clinic.load(result(1), readers=INSURER))
+    clinic.load(result(2), readers=INSURER, share_narratives=True)
+    clinic.load(result(3))
+    assert named_in(site.client("insurer")) == {"o1": 0, "o2": 2}
+    assert named_in(clinic.ledger) == {"o1": 0, "o2": 2, "o3": 2}
+    again = clinic.plan(result(2), readers=INSURER)
+    assert (again.new.total, again.conflicts) == (0, ())
+    unnamed = clinic.plan(result(4), observation(None, text=NARRATIVE), readers=INSURER)
+    assert [(it.count, "--share-narratives" in it.cause) for it in unnamed.refusals] == [(1, True)]
+
+
+@pytest.mark.filterwarnings("ignore:the policy of")
+def test_a_result_from_before_a_reader_was_added_needs_the_existing_terms(clinic):
+    clinic.load(observation())
+    twin_id = clinic.twins()["p1"].id
+    for name in ("file/results", "reported/results", "telemetry/results"):
+        clinic.ledger.content.share(twin_id, name, INSURER)
+    late = observation("o2", 62, effectiveDateTime=NINE)
+    with pytest.raises(LedgerError, match="--existing-terms") as caught:
+        clinic.load(late, readers=INSURER)
+    assert caught.value.code is Code.IMPORT_REFUSED
+    clinic.load(late, readers=INSURER, existing_terms=True)
+    assert clinic.samples() == [(8, 61), (9, 62)]
