@@ -221,7 +221,8 @@ class KeptOut(Rejected):
     """The transaction is in no block, since it has a plain value that may be meant to be private.
 
     Attributes:
-        is_final: Whether the own member's node says so, which spares other members the question.
+        is_final: Whether the own member's node or a trusted answer says so, which spares other
+            members the question.
     """
 
     is_final = False

@@ -35,9 +35,10 @@ else:
 
 _CREATIONS_MAX: Final = 100_000
 _OWN_CHANGE: Final = (
-    "its own transaction may make it private, and your member's node does not answer:"
+    "a value may turn private by its own transaction, and your member's node does not answer:"
     " send the values separately"
 )
+_UNSETTLED: Final = "no trusted node reports its outcome, and no other may see it"
 
 type Refusals = dict[TwinPath, LedgerError]
 
@@ -97,7 +98,7 @@ class Disclosure:
 
         Raises:
             KeptOut: it has a value that may be private, and no trusted node is up.
-            LedgerError: as `trusted_answers`.
+            LedgerError: as `trusted_answers`; CONNECTION_LOST if a trusted node may yet accept it.
         """
         values, deadline = self._values_of(transaction), Deadline(seconds)
         try:
@@ -116,7 +117,13 @@ class Disclosure:
             return node
         if transaction.expires_at_us < self._session.time.now_us:  # nodes forget such an id
             raise NotAccepted(Code.EXPIRED, "it was not sent")
-        raise KeptOut.of(refusal, transaction.id)
+        # A trusted node could accept these two, so they are no reason to stop waiting for it.
+        if values.changes_privacy and any(map(self._session.trusts, self._session.nodes.endpoints)):
+            raise LedgerError(Code.CONNECTION_LOST, _OWN_CHANGE)
+        may_be_at_a_node = transaction.deliveries.open > 1  # the running call counts too
+        if refusal.code is Code.TWIN_NOT_FOUND and may_be_at_a_node:  # with its twin's creation
+            raise LedgerError(Code.CONNECTION_LOST, _UNSETTLED)
+        raise KeptOut.of(refusal, transaction.id, is_final=True)
 
     async def simulator(
         self, node: RemoteNode, operations: Sequence[Operation], seconds: float
@@ -138,7 +145,7 @@ class Disclosure:
             return node
         if instead := self._trusted_node():
             return instead
-        raise KeptOut.of(refusal, bytes(32))
+        raise KeptOut.of(refusal, bytes(32), is_final=True)
 
     def failure(self, error: LedgerError, transaction_id: bytes, node: RemoteNode) -> LedgerError:
         """Returns a node's error for a transaction, as `KeptOut` if it is such a refusal."""
@@ -212,11 +219,11 @@ class Disclosure:
 
 def _first_refusal(values: PlainValues, refusals: Refusals) -> LedgerError | None:
     """Returns the refusal of the first value that an untrusted node must not see."""
-    for path, operation in values.paths.items():
-        if refusal := refusals.get(path):
-            return kept_out(refusal.code, operation, refusal.detail)
     if values.paths and values.changes_privacy:
         path, operation = next(iter(values.paths.items()))
         code = Code.SERIES_IS_PRIVATE if path[1].startswith(SERIES) else Code.PROPERTY_IS_PRIVATE
         return kept_out(code, operation, _OWN_CHANGE)
+    for path, operation in values.paths.items():
+        if refusal := refusals.get(path):
+            return kept_out(refusal.code, operation, refusal.detail)
     return None

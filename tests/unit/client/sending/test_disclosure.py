@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from tests.support.client.fake_node import CHAIN_ID, FakeNode, Nodes, Refusal
+from tests.support.client.fake_node import CHAIN_ID, FakeNode, Loss, Nodes, Refusal
 from tests.support.client.looped import looped
 from twinledger.client import Code, Identity, LedgerError, Profile, Rejected, TrustedNode, connect
 from twinledger.client import operations as op
@@ -189,3 +189,14 @@ async def test_samples_that_their_own_transaction_may_make_private_go_to_no_othe
         with pytest.raises(Rejected, match="send the values separately"):
             await ledger.send(signed)
     assert first.received + second.received == []
+
+
+@looped
+@pytest.mark.parametrize("failure", [Loss(taken=False), Refusal("POOL_FULL")])
+async def test_a_transaction_that_only_the_own_node_may_see_waits_for_it(nodes: Nodes, failure):
+    own, second, third = nodes(3)
+    own.steps.append(failure)
+    async with client(own, second, third, own=own) as ledger:
+        turn = op.bind_series("a", ["y"], ["member:utility"])
+        assert (await ledger.send(ledger.sign(turn, SECRET))).committed
+    assert (len(own.received), second.received, third.received) == (2, [], [])
