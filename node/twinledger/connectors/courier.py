@@ -126,7 +126,8 @@ class RowCourier(Courier):
         await self._deliver(deque(_loads(rows, limits, self._one_by_one, unless_late=unless_late)))
 
     async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
-        if rejection.code is Code.SERIES_IS_PRIVATE:  # the next round finds which
+        # The next round finds which series. It would not find a property with such a name.
+        if rejection.code is Code.SERIES_IS_PRIVATE and isinstance(load[0], Batch):
             raise LedgerError(Code.READINGS_DELAYED, "a series has just become private")
         return await super()._after_rejection(load, rejection)
 

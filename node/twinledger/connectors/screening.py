@@ -7,6 +7,7 @@ from typing import Final
 
 from twinledger.client import Ledger, Permission, Section, Twin
 from twinledger.client.internal.reading import for_each, overlap
+from twinledger.client.internal.writing import writer_of
 from twinledger.connectors.readings import Kind, Row
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
@@ -95,7 +96,8 @@ class Screening:
     async def _public(self, ledger: Ledger, twin_id: str, twins: dict[str, Twin]) -> set[str]:
         """Returns the reported properties that have a public value; each saves a question."""
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-            twin = twins[twin_id] = await ledger.twins.get(twin_id)
+            # Not `twins.get`, which would wait for the holders of private values.
+            twin = twins[twin_id] = await writer_of(ledger).reads.twin(twin_id, None)
             return {each.path for each in twin.properties if each.section is Section.REPORTED}
         return set()
 
