@@ -53,10 +53,16 @@ def sources() -> list[Path]:
     return sorted(file for file in files if file.name not in BETWEEN_NODES)
 
 
-def next_step(code: Code) -> str:
+def next_step(code: Code, how_to_declare: str) -> str:
     """Returns a code's advice for these clients, which know protocol 2 and no second case."""
     entry = CATALOGUE[code]
-    if code in (Code.PROTOCOL_UNKNOWN, Code.PROPERTY_IS_PRIVATE):
+    if code is Code.PROPERTY_IS_PRIVATE:
+        return (
+            "Check the name. For a private value or series, use REST or the Python SDK: this client"
+            " has none. To show a new or erased name to every member for ever,"
+            f" {how_to_declare}. If the transaction is in a block, every member can see its values."
+        )
+    if code is Code.PROTOCOL_UNKNOWN:
         private = "For a private series, use REST or the Python SDK: this client has none."
         return f"{private} In other cases: {entry.next_step}"
     if case := entry.second_case:
@@ -72,7 +78,8 @@ def go_codes() -> str:
         words = (each if each in GO_INITIALISMS else each.title() for each in code.split("_"))
         name = "Err" + "".join(words)
         constants.append(f'\t// {name}: {entry.sentence}.\n\t{name} Code = "{code}"\n')
-        fields = (entry.sentence, next_step(code), entry.waiting_helps)
+        advice = next_step(code, "set Public in every operation, or in SignOptions")
+        fields = (entry.sentence, advice, entry.waiting_helps)
         entries.append(f"\t{{{name}, {', '.join(map(json.dumps, fields))}}},\n")
     return (
         f"{HEAD}\npackage twinledger\n\n"
@@ -88,11 +95,14 @@ def typescript_codes() -> str:
     """Returns the text of ``codes.ts``."""
     entries = []
     for code, entry in CATALOGUE.items():
-        fields: dict[str, object] = {"sentence": entry.sentence, "nextStep": next_step(code)}
+        advice = next_step(code, "pass public: true")
+        fields: dict[str, object] = {"sentence": entry.sentence, "nextStep": advice}
         if entry.waiting_helps:
             fields["waitingHelps"] = True
         if entry.special_case:
-            fields["specialCase"] = entry.special_case
+            name, words, own_advice = entry.special_case
+            is_covered = code is Code.PROPERTY_IS_PRIVATE  # its own names the options of Python
+            fields["specialCase"] = name, words, advice if is_covered else own_advice
         entries.append(f"  {code}: {json.dumps(fields)},\n")
     names = "".join(f'\n  | "{code}"' for code in CATALOGUE)
     return (

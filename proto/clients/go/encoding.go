@@ -137,25 +137,6 @@ func firstText(list any) (text string) {
 	return text
 }
 
-// canonicalInts returns the integers in the maps of a record, by paths such as /limits/max_operations.
-func canonicalInts(raw []byte) (ints map[string]int64, ok bool) {
-	ints = map[string]int64{}
-	var collect func(path string, value any)
-	collect = func(path string, value any) {
-		switch value := value.(type) {
-		case int64:
-			ints[path] = value
-		case map[string]any:
-			for key, each := range value {
-				collect(path+"/"+key, each)
-			}
-		}
-	}
-	value, ok := decodeCanonical(raw)
-	collect("", value)
-	return ints, ok
-}
-
 // appendCanonical encodes an int64, a string, bytes, or a list of such values.
 func appendCanonical(raw []byte, value any) []byte {
 	begin := func(kind byte, size int) []byte {

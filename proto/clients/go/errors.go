@@ -32,12 +32,11 @@ type Error struct {
 	// which would sign a new one. Pass it to Ledger.Send.
 	Transaction *Transaction
 
-	cause         error
-	next          string // instead of the code's next step
-	verdict       verdict
-	final         bool    // asking another node cannot change it
-	unknownMethod bool    // the node is of an earlier release
-	messagesRead  *uint64 // how many messages of a stream the node had read, if it says so
+	cause        error
+	next         string // instead of the code's next step
+	verdict      verdict
+	final        bool    // asking another node cannot change it
+	messagesRead *uint64 // how many messages of a stream the node had read, if it says so
 }
 
 // A verdict says what a failure proves about the request.
@@ -189,9 +188,7 @@ func rpcError(err error, n *node) *Error {
 			code = ErrTooLarge
 		}
 	}
-	failure := errorf(code, "%s: %s", n, printable(cmp.Or(s.Message(), s.Code().String())))
-	failure.unknownMethod = s.Code() == codes.Unimplemented
-	return failure
+	return errorf(code, "%s: %s", n, printable(cmp.Or(s.Message(), s.Code().String())))
 }
 
 // printable returns a node's words on one line that cannot control a terminal.

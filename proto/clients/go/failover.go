@@ -23,11 +23,14 @@ type attempt[T any] = func(context.Context, *node) (T, error)
 
 // ask tries node after node until one answers or the time is up. No attempt outlives it.
 func ask[T any](ctx context.Context, l *Ledger, try attempt[T]) (T, error) {
-	return askPatiently(ctx, l, func() bool { return false }, try)
+	return askPatiently(ctx, l, func(*node) bool { return true }, func() bool { return false }, try)
 }
 
 // askPatiently is ask for attempts that may watch for a late node themselves, as those on a stream do.
-func askPatiently[T any](ctx context.Context, l *Ledger, isPatient func() bool, try attempt[T]) (none T, _ error) {
+// Preferred nodes come before the others.
+func askPatiently[T any](
+	ctx context.Context, l *Ledger, isPreferred func(*node) bool, isPatient func() bool, try attempt[T],
+) (none T, _ error) {
 	type result struct {
 		node   *node
 		answer T
@@ -72,7 +75,7 @@ func askPatiently[T any](ctx context.Context, l *Ledger, isPatient func() bool, 
 			if due, isLate = time.After(lateAfter), true; isPatient() {
 				due, timeout = nil, l.timeout
 			}
-			if n := f.next(running); n == nil && len(running) == 0 {
+			if n := f.next(running, isPreferred); n == nil && len(running) == 0 {
 				return none, f.best()
 			} else if n != nil && len(running) < cap(results) {
 				running = append(running, n)
@@ -111,10 +114,14 @@ type refusal struct {
 }
 
 // next returns the node to ask in addition to the running ones, or nil.
-func (f *failures) next(running []*node) *node {
-	return f.ledger.first(func(n *node) bool {
+func (f *failures) next(running []*node, isPreferred func(*node) bool) *node {
+	isLeft := func(n *node) bool {
 		return !slices.Contains(running, n) && !slices.Contains(f.silent, n) && !f.hasRefused(n)
-	})
+	}
+	if preferred := f.ledger.first(func(n *node) bool { return isLeft(n) && isPreferred(n) }); preferred != nil {
+		return preferred
+	}
+	return f.ledger.first(isLeft)
 }
 
 func (f *failures) hasRefused(n *node) bool {

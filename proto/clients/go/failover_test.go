@@ -23,15 +23,16 @@ import (
 	pb "twinledger.example/twinledger/twinledgerv1"
 )
 
-// A fakeNode answers every submission in one manner: "commit", "slow", "forge", "reject", "hang", "drop", "down",
+// A fakeNode answers every submission in one manner: "commit", "lie", "slow", "forge", "reject", "hang", "drop", "down",
 // or by refusing it with a code. It lives in memory, under synctest's clock.
 type fakeNode struct {
 	pb.UnimplementedLedgerServiceServer
 	pb.UnimplementedTwinServiceServer
-	mu       sync.Mutex
-	manner   string
-	received []*Transaction
-	updates  []*pb.TwinUpdate // a watch gets these, and is then cut off
+	mu        sync.Mutex
+	manner    string
+	received  []*Transaction
+	questions int
+	updates   []*pb.TwinUpdate // a watch gets these, and is then cut off
 }
 
 func (f *fakeNode) turn(manner string) {
@@ -55,7 +56,7 @@ func (f *fakeNode) Submit(ctx context.Context, request *pb.SubmitRequest) (*pb.S
 	switch manner {
 	case "slow":
 		time.Sleep(15 * time.Millisecond)
-	case "commit":
+	case "commit", "lie":
 	case "forge":
 		receipt.Height = 1 << 40
 	case "reject":
@@ -101,12 +102,25 @@ func (f *fakeNode) GetTransaction(context.Context, *pb.GetTransactionRequest) (*
 	return &pb.GetTransactionResponse{Status: &pb.TransactionStatus{Stage: pb.Stage(pb.Stage_value[f.manner])}}, nil
 }
 
-func (f *fakeNode) Simulate(_ context.Context, request *pb.SimulateRequest) (*pb.SimulateResponse, error) {
-	i := slices.IndexFunc(request.Operations, func(raw []byte) bool { return strings.Contains(string(raw), "price") })
-	if i < 0 {
-		return &pb.SimulateResponse{Receipt: &pb.Receipt{Code: "VERSION_MISMATCH"}}, nil
+// CheckPaths holds a price to be private, unless the node lies.
+func (f *fakeNode) CheckPaths(_ context.Context, request *pb.CheckPathsRequest) (*pb.CheckPathsResponse, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.questions++
+	if f.manner == "drop" || f.manner == "hang" {
+		return nil, status.Error(codes.Unavailable, "gone")
 	}
-	return &pb.SimulateResponse{Receipt: &pb.Receipt{Code: "PROPERTY_IS_PRIVATE", FailedOperation: new(uint32(i))}}, nil
+	answer := &pb.CheckPathsResponse{}
+	for _, twin := range request.Twins {
+		for _, path := range twin.Paths {
+			if path == "reported/price" && f.manner != "lie" {
+				answer.Statuses = append(answer.Statuses, pb.PathStatus_PATH_STATUS_PRIVATE_NAME)
+			} else {
+				answer.Statuses = append(answer.Statuses, pb.PathStatus_PATH_STATUS_PUBLIC)
+			}
+		}
+	}
+	return answer, nil
 }
 
 func (f *fakeNode) GetTwin(context.Context, *pb.GetTwinRequest) (*pb.GetTwinResponse, error) {
@@ -161,7 +175,8 @@ func withNodes(t *testing.T, manners string, test func(*testing.T, *Ledger, []*f
 	})
 }
 
-var increment = Update{Twin: "pump-7", Increment: Values{"n": 1}}
+// Any node may get this write, since it is declared public.
+var increment = Update{Twin: "pump-7", Increment: Values{"n": 1}, Public: true}
 
 func TestARefusalIsTheOutcomeOnlyIfNoNodeMayHaveTheTransaction(t *testing.T) {
 	for manners, want := range map[string]Code{
@@ -220,16 +235,6 @@ func TestOneNodeCannotDeclareATransactionExpired(t *testing.T) {
 			failsWith(t, errorOf(l.Transaction(t.Context(), TransactionID{})), want)
 		})
 	}
-}
-
-func TestAPlainValueForAPrivatePathReachesNoOtherMember(t *testing.T) {
-	withNodes(t, "down commit commit", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
-		err := errorOf(l.Submit(t.Context(), increment, Update{Twin: "pump-7", Set: Values{"price": 4200}}))
-		equal(t, failsWith(t, err, ErrPropertyIsPrivate).Receipt.GetFailedOperation(), 1)
-		put := &pb.Operation_PutContent{PutContent: &pb.PutContent{TwinId: "pump-7", Path: "reported/n/secret"}}
-		failsWith(t, errorOf(l.Submit(t.Context(), Raw(&pb.Operation{Kind: put}), increment)), ErrPropertyIsPrivate)
-		equal(t, len(fakes[1].received)+len(fakes[2].received), 0)
-	})
 }
 
 func endless(yield func([]Operation) bool) {

@@ -93,13 +93,13 @@ func TestAGroupAndATokenHaveTheBytesOfTheirVectors(t *testing.T) {
 
 func TestEveryCanonicalValueIsReadWholeAndNoPartOfOne(t *testing.T) {
 	for _, v := range vectors().Values {
-		ints, ok := canonicalInts(v.Encoded)
+		value, ok := decodeCanonical(v.Encoded)
 		equal(t, ok, true)
 		if v.Value.Int != "" {
-			equal(t, ints[""], Must(v.Value.Int.Int64()))
+			equal(t, value, any(Must(v.Value.Int.Int64())))
 		}
 		for size := range v.Encoded {
-			_, ok := canonicalInts(v.Encoded[:size])
+			_, ok := decodeCanonical(v.Encoded[:size])
 			equal(t, ok, false)
 		}
 	}

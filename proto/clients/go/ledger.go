@@ -3,8 +3,8 @@
 // Start with [Connect]. Reads are not proven: they trust the node that answers.
 //
 // To read the source, start with ledger.go. A write goes through operations.go, transaction.go,
-// planning.go with fitting.go, submit.go, failover.go, disclosure.go with trusted.go, and node.go,
-// and through stream.go if the client is busy.
+// planning.go with fitting.go, submit.go, failover.go, disclosure.go with plain_values.go and
+// trusted.go, and node.go, and through stream.go if the client is busy.
 package twinledger
 
 import (
@@ -12,7 +12,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -50,32 +49,21 @@ type Ledger struct {
 	timeout     time.Duration
 	nodes       []*node // the first is the one to return to
 	needed      int     // how many members must agree on a refusal
-	limits      map[string]int64
+	enough      int     // how many other members must agree on what is private, however few can be asked
 	blockTimeUs int64
 	open        context.Context
 	close       context.CancelFunc
 
 	allowsImplausible bool
 
-	expectsProtocol3 bool // whether the user has said that it is agreed
-
-	reporterFiles []string
-	recalled      []*node // they stand for the members in those files, and are never asked
-
 	seen             atomic.Uint64 // the greatest height seen; no read returns an older state
 	submissions      atomic.Int64  // how many are running
 	singleCallsUntil atomic.Int64  // Unix microseconds; set when a node has no room for a stream
 	unplannedUntil   atomic.Int64  // likewise, when the own member's node does not answer about models
-	membersWithNodes atomic.Int64  // as the own member's node has counted them
-	loneWordWarning  sync.Once
-	profileWarning   sync.Once
-	unsavedWarning   sync.Once
 	models           cache[string, model]
 	registered       registeredModels
 	twinModels       cache[string, twinModel]
 	pending          pendingModels
-	public           publicPaths
-	private          privatePaths
 
 	mu          sync.Mutex
 	order       []*node // in which the nodes are asked
@@ -105,12 +93,8 @@ func Connect(ctx context.Context, config Config) (*Ledger, error) {
 		}
 	}
 	l.Twins, l.Approvals, l.models.sizeMax = Twins{l}, Approvals{l}, 1024
-	l.expectsProtocol3 = cmp.Or(os.Getenv("TWINLEDGER_EXPECT_PROTOCOL_3"), "0") != "0"
 	l.open, l.close = context.WithCancel(context.Background())
 	if err = l.addNodes(p, cmp.Or(config.FirstNode, p.FirstNode)); err == nil {
-		err = l.recallReporters(config.Profile)
-	}
-	if err == nil {
 		err = l.learnChain(ctx)
 	}
 	if err != nil {
@@ -135,7 +119,9 @@ func (l *Ledger) Now() time.Time { return timeOf(max(time.Now().UnixMicro(), l.b
 func (l *Ledger) addNodes(p *profile, first string) error {
 	var unusable error
 	var ids []string
+	members := map[string]bool{}
 	for _, trusted := range p.Nodes {
+		members[trusted.member()] = true
 		if n, err := newNode(trusted, p, l.identity); err != nil {
 			unusable = err
 		} else {
@@ -143,7 +129,7 @@ func (l *Ledger) addNodes(p *profile, first string) error {
 		}
 	}
 	start := slices.IndexFunc(l.nodes, func(n *node) bool {
-		return n.id == first || n.address == first || first == "" && n.isOwn()
+		return n.id == first || n.address == first || first == "" && n.isOwn
 	})
 	if isMissing := start < 0 && first != ""; unusable != nil && (isMissing || len(l.nodes) == 0) {
 		return unusable
@@ -152,7 +138,7 @@ func (l *Ledger) addNodes(p *profile, first string) error {
 	}
 	l.nodes = toFront(l.nodes, l.nodes[max(start, 0)])
 	l.order, l.returnAfter = slices.Clone(l.nodes), 15*time.Second
-	l.needed = needed(countMembers(l.nodes))
+	l.needed, l.enough = needed(countMembers(l.nodes)), max(2, needed(len(members)))
 	return nil
 }
 
@@ -161,7 +147,6 @@ func (l *Ledger) learnChain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.limits, _ = canonicalInts(consortium.Record)
 	known := countMembers(l.nodes)
 	l.needed = min(known, needed(max(known, len(consortium.Members))))
 	if consortium.BlockTimeUs <= time.Now().UnixMicro() {
@@ -191,13 +176,7 @@ func (l *Ledger) consortium(ctx context.Context, n *node) (*pb.GetConsortiumResp
 		return nil, err
 	} else if !bytes.Equal(answer.ChainId, l.chainID) {
 		return nil, errorf(ErrWrongChain, "%s serves %.32x", n, answer.ChainId)
-	} else if _, ok := canonicalInts(answer.Record); !ok {
-		return nil, errorf(ErrAnswerUnproven, "%s: the consortium's record cannot be read", n)
 	}
-	if protocol, _ := canonicalInts(answer.Protocol); max(protocol["/before"], protocol["/version"]) >= 3 {
-		l.noteReporter(n)
-	}
-	l.noteMembers(n, answer.Members)
 	return answer, nil
 }
 

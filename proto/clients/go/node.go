@@ -32,6 +32,8 @@ const (
 // to each call and converts the errors.
 type node struct {
 	id, address, member string
+	isOwn               bool // whether it belongs to the member of the client's identity
+	isTrusted           bool // whether it may see any value, and is believed about what is private
 
 	conn     *grpc.ClientConn
 	ledger   pb.LedgerServiceClient
@@ -40,11 +42,9 @@ type node struct {
 	chainID  []byte
 	reached  atomic.Uint64 // a height that it is known to have executed
 
-	stream       atomic.Pointer[stream]
-	questions    questions
-	sparedUntil  atomic.Int64 // Unix microseconds; set when it fails to say what is private
-	hasProtocol3 atomic.Bool  // whether it has ever said that this is agreed
-	hasCounted   atomic.Bool  // whether it has told how many members have nodes
+	stream      atomic.Pointer[stream]
+	questions   questions
+	sparedUntil atomic.Int64 // Unix microseconds; set when it fails to take a transaction
 
 	tokensMu sync.Mutex
 	tokens   map[string]token // by method
@@ -81,9 +81,9 @@ func newNode(trusted trustedNode, p *profile, identity *Identity) (*node, error)
 		return nil, errorf(ErrConfigInvalid, "node %s: %w", trusted.ID, err)
 	}
 	n := &node{id: trusted.ID, address: trusted.ClientAddress, conn: conn, identity: identity, chainID: p.ChainID}
-	if n.member = n.id; strings.Contains(n.id, "-") {
-		n.member = n.id[:strings.LastIndex(n.id, "-")]
-	}
+	n.member = trusted.member()
+	n.isOwn = strings.HasPrefix(identity.name, n.member+"/")
+	n.isTrusted = n.isOwn || slices.Contains(p.Trust, n.member)
 	n.ledger, n.twins, n.tokens = pb.NewLedgerServiceClient(n), pb.NewTwinServiceClient(n), map[string]token{}
 	return n, nil
 }
@@ -100,9 +100,6 @@ func pinnedTLS(pins []*x509.Certificate) *tls.Config {
 }
 
 func (n *node) String() string { return n.id + " at " + n.address }
-
-// isOwn reports whether the node belongs to the member of the client's identity.
-func (n *node) isOwn() bool { return strings.HasPrefix(n.identity.name, n.member+"/") }
 
 // NewStream begins a call. If it fails, the node has seen no request.
 func (n *node) NewStream(

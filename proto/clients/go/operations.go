@@ -63,7 +63,7 @@ type Update struct {
 	Desired         Values   // new values of desired properties
 	ExpectedVersion *uint64  // fail with ErrVersionMismatch unless the twin has this version
 	ObservedAt      time.Time
-	Public          bool // make an erased private path public; see SignOptions.Public
+	Public          bool // also for a new or erased name beside private data; see SignOptions.Public
 }
 
 func (u Update) Message() (*pb.Operation, error) {
@@ -108,7 +108,7 @@ type Record struct {
 	Samples         map[string][]Sample // by series
 	ExpectedVersion *uint64
 	ObservedAt      time.Time
-	Public          bool // even under the name of a private property; see SignOptions.Public
+	Public          bool // also for a new series beside private data; see SignOptions.Public
 }
 
 func (r Record) Message() (*pb.Operation, error) {

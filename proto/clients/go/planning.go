@@ -122,7 +122,7 @@ func (l *Ledger) plan(ctx context.Context, drafts []Result) {
 
 // askOwn reports whether the own member's node has answered. A silent one is spared for a while.
 func (l *Ledger) askOwn(ctx context.Context, ask func(context.Context, *node) error) bool {
-	own, patience := l.ownNode(), min(2*lateAfter, l.timeout/4)
+	own, patience := l.first(func(n *node) bool { return n.isOwn }), min(2*lateAfter, l.timeout/4)
 	if own == nil || !hasPassed(&l.unplannedUntil) {
 		return false
 	} else if deadline, ok := ctx.Deadline(); ok {
@@ -277,7 +277,7 @@ func (l *Ledger) fit(ctx context.Context, t *Transaction, since time.Time) (f fi
 
 func (f *fitting) operation(m model, o *pb.Operation) {
 	for _, change := range carrierOf(o).GetChanges() {
-		f.value(m.typeAt(pathOf("", change.Section, change.Path).path), cmp.Or(change.GetSet(), change.GetIncrement()))
+		f.value(m.typeAt(pathOf(change.Section, change.Path)), cmp.Or(change.GetSet(), change.GetIncrement()))
 	}
 	for _, batch := range o.GetRecord().GetBatches() {
 		f.batch(m["series/"+batch.Series], batch)
@@ -340,7 +340,7 @@ func (l *Ledger) simulate(ctx context.Context, id TransactionID, body *pb.Transa
 		request.Operations = append(request.Operations, Must(Marshal(operation)))
 	}
 	l.askOwn(ctx, func(ctx context.Context, n *node) error {
-		if err := n.linearize(ctx, attemptTimeout); err != nil {
+		if err := n.linearize(ctx); err != nil {
 			return err
 		}
 		answer, err := n.ledger.Simulate(ctx, request)
@@ -351,6 +351,15 @@ func (l *Ledger) simulate(ctx context.Context, id TransactionID, body *pb.Transa
 		return err
 	})
 	return rejection
+}
+
+// linearize waits until a node has executed all acknowledged writes.
+func (n *node) linearize(ctx context.Context) error {
+	newest, err := n.ledger.GetReadHeight(ctx, &pb.GetReadHeightRequest{})
+	if err == nil {
+		_, err = n.ledger.GetHead(ctx, &pb.GetHeadRequest{MinHeight: newest.Height})
+	}
+	return err
 }
 
 // A cache is a map for concurrent use, which starts anew when it is full.

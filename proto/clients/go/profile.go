@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/BurntSushi/toml"
 )
@@ -28,6 +29,12 @@ type trustedNode struct {
 	ClientAddress string `toml:"client_address"`
 	PeerAddress   string `toml:"peer_address"`
 	Certificates  []base64Bytes
+}
+
+// member returns the node's member. The ledger allows a node no other id than MEMBER-SUFFIX.
+func (n trustedNode) member() string {
+	member, _, _ := strings.CutLast(n.ID, "-")
+	return member
 }
 
 type base64Bytes []byte

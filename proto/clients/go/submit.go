@@ -65,7 +65,7 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 		onStream.Store(l.submissions.Load() >= busySubmissions && !t.mayEndKeys && hasPassed(&l.singleCallsUntil))
 		return onStream.Load()
 	}
-	receipt, err := askPatiently(ctx, l, chooseStream, func(ctx context.Context, n *node) (*Receipt, error) {
+	receipt, err := askPatiently(ctx, l, (*node).isPreferred, chooseStream, func(ctx context.Context, n *node) (*Receipt, error) {
 		return l.deliver(ctx, n, t, onStream.Load())
 	})
 	l.submissions.Add(-1)
@@ -74,7 +74,6 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 		l.endChanges(t.targets, true)
 		return receipt, nil
 	}
-	l.public.forget(t.values.paths...)
 	for _, target := range t.targets {
 		l.twinModels.forget(target.twin)
 	}
@@ -105,7 +104,7 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 	}
 }
 
-// deliver hands a transaction to one node, or to the own member's if that one may not see it.
+// deliver hands a transaction to one node, or to a trusted one if that one may not see it.
 func (l *Ledger) deliver(ctx context.Context, n *node, t *Transaction, onStream bool) (*Receipt, error) {
 	n, err := l.recipient(ctx, n, t)
 	if err != nil {
@@ -125,6 +124,9 @@ func (l *Ledger) deliver(ctx context.Context, n *node, t *Transaction, onStream 
 		return l.receiptIn(status, t.id, n)
 	}
 	failure := asError(err)
+	if failure.noAnswer() || failure.refusedForNow() {
+		n.spare()
+	}
 	if !failure.notAccepted() {
 		return nil, failure
 	}
@@ -132,10 +134,7 @@ func (l *Ledger) deliver(ctx context.Context, n *node, t *Transaction, onStream 
 	if !t.mayEndKeys || failure.Code != ErrTokenRefused && failure.Code != ErrIdentityRevoked {
 		t.open.Add(-1)
 	}
-	if failure.Fields["kept_out"] != "" { // a private series has the same code as a private property
-		l.learnProtocol(ctx, n, lateAfter/2)
-	}
-	return nil, asKeptOut(failure, t, n.isOwn())
+	return nil, asKeptOut(failure, t, n.isOwn)
 }
 
 // receiptIn returns the receipt of a transaction that took effect, or the reason why it did not.

@@ -72,8 +72,9 @@ type SignOptions struct {
 	Authors []*Identity
 	// Lifetime is how long the transaction can take effect, by default five minutes.
 	Lifetime time.Duration
-	// Public shows the values to every member for ever, also those for an erased private path and
-	// samples under the name of a private property. It is implied if every operation is Public.
+	// Public shows the values to every member for ever. A twin that has or had private data needs it for
+	// a new property or series, an erased path, and samples under the name of a private property.
+	// It is implied if every operation is Public.
 	Public bool
 }
 

@@ -1,177 +1,145 @@
 package twinledger
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"log/slog"
+	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	pb "twinledger.example/twinledger/twinledgerv1"
 )
 
-// trustedAnswer asks a question that decides whether a recipient gets a sample. It returns the answer
-// of the own member's node, or else that of so many members that one of them is honest.
+// The questions whose answers decide who gets a value. An answer is the word of a trusted node, or else
+// of so many members that one of them is honest. A node is trusted if it belongs to the client's own
+// member, or to one that the profile names under trust.
 //
-// Public samples must get through a single node, though, so the recipient's lone word can count.
+// No answer is remembered, since a path can turn private at any time. Concurrent calls share a
+// question instead.
+
+const (
+	pathsAtOnce = 500
+	sparedFor   = 15 * time.Second // how long a trusted node that has failed is not preferred to others
+)
+
+// isPreferred reports whether the node is trusted, and has not just failed.
+func (n *node) isPreferred() bool { return n.isTrusted && hasPassed(&n.sparedUntil) }
+
+func (n *node) spare() { n.sparedUntil.Store(time.Now().Add(sparedFor).UnixMicro()) }
+
+// trustedAnswer asks all nodes at once, and returns the first answer that counts. If there is none, the
+// recipient's own error says most.
 func trustedAnswer[T comparable](ctx context.Context, l *Ledger, recipient *node, try attempt[T]) (none T, _ error) {
-	enough, votes := l.enoughMembers(), map[T][]*node{}
-	var own, spared []*node
-	others := []*node{recipient}
+	hasTrusted := slices.ContainsFunc(l.nodes, func(n *node) bool { return n.isTrusted })
+	if askable := countMembers(l.nodes); askable < l.enough && !hasTrusted {
+		refusal := errorf(ErrNodeNotTrusted, "%d members must agree, and this client can ask only %d", l.enough, askable)
+		refusal.final = true
+		return none, refusal
+	}
+	type reply struct {
+		node   *node
+		answer T
+		err    error
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*lateAfter)
+	defer cancel()
+	replies := make(chan reply, len(l.nodes))
 	for _, n := range l.nodes {
-		switch {
-		case n == recipient:
-		case !hasPassed(&n.sparedUntil):
-			spared = append(spared, n)
-		case n.isOwn() && own == nil:
-			own = append(own, n)
-		default:
-			others = append(others, n)
-		}
+		go func() {
+			answer, err := try(ctx, n)
+			replies <- reply{n, answer, err}
+		}()
 	}
-	var lone reply[T]
-	first := min(enough, len(others))
-	groups := [][]*node{own, others[:first], others[first:], spared}
-	for i, group := range groups {
-		if i == len(groups)-1 && len(votes) <= 1 && l.takesLoneWord(recipient, votes[lone.answer]) {
-			if lone.err == nil {
-				l.warnOfLoneWord(votes[lone.answer])
-				l.demoteSpared()
+	failure := errorf(ErrConnectionLost, "your member's node does not answer, and too few other members agree on what is private")
+	failure.next = `Try again when more nodes are up, or name a member that may see all your values at the top of the profile: trust = ["MEMBER"].`
+	votes := map[T][]*node{}
+	for range l.nodes {
+		r := <-replies
+		if r.err == nil {
+			r.node.sparedUntil.Store(0)
+			if votes[r.answer] = append(votes[r.answer], r.node); r.node.isTrusted || countMembers(votes[r.answer]) >= l.enough {
+				return r.answer, nil
 			}
-			return lone.answer, cmp.Or(lone.err, ctx.Err())
-		}
-		for _, r := range askAtOnce(ctx, l, group, recipient, try) {
-			if r.node == recipient {
-				lone = r
-			}
-			if r.err == nil {
-				if votes[r.answer] = append(votes[r.answer], r.node); r.node.isOwn() || countMembers(votes[r.answer]) >= enough {
-					return r.answer, nil
-				}
-			} else if asError(r.err).final {
-				return none, r.err
-			}
+		} else if r.node == recipient {
+			failure = asError(r.err)
 		}
 	}
-	return none, cmp.Or[error](lone.err, errorf(ErrConnectionLost, "too few members' nodes agree on who may get "+
-		"the samples; this client needs your member's node, or those of several others"))
+	return none, failure
 }
 
-// enoughMembers returns how many other members must agree, however few the profile names.
-func (l *Ledger) enoughMembers() int {
-	return needed(max(2, countMembers(l.nodes), int(l.membersWithNodes.Load())))
+// questions holds those for one recipient: one is asked while the next collects paths.
+type questions struct {
+	asking sync.Mutex
+	mu     sync.Mutex
+	next   *question
 }
 
-// noteMembers counts the members that have nodes by the own member's word. Another's only causes a
-// warning, or one false claim could stop all writes. The own one's does too: a restart forgets it.
-func (l *Ledger) noteMembers(n *node, members []*pb.Member) {
-	count := 0
-	for _, member := range members {
-		count += min(1, len(member.Nodes))
+type question struct {
+	statuses map[twinPath]pb.PathStatus
+	err      error
+	done     chan struct{}
+}
+
+// pathStatuses returns a trusted answer about some paths, and perhaps about those of other calls.
+func (l *Ledger) pathStatuses(ctx context.Context, recipient *node, paths []twinPath) (map[twinPath]pb.PathStatus, error) {
+	questions := &recipient.questions
+	questions.mu.Lock()
+	if questions.next == nil {
+		questions.next = &question{statuses: map[twinPath]pb.PathStatus{}, done: make(chan struct{})}
+		go l.askNext(recipient)
 	}
-	if n.hasCounted.Store(true); n.isOwn() {
-		l.membersWithNodes.Store(int64(count))
+	q := questions.next
+	for _, path := range paths {
+		q.statuses[path] = pb.PathStatus_PATH_STATUS_UNSPECIFIED
 	}
-	if needed(count) > max(2, needed(countMembers(l.nodes))) {
-		l.profileWarning.Do(func() {
-			slog.Warn(fmt.Sprintf("twinledger: the profile names %d of the %d members that have nodes, says %s. "+
-				"Too few could then confirm which series are private. Get a new profile from your member's node.",
-				countMembers(l.nodes), count, n.member))
-		})
+	questions.mu.Unlock()
+	select {
+	case <-q.done:
+		return q.statuses, q.err
+	case <-ctx.Done():
+		return nil, errorf(ErrConnectionLost, "too few members said in time what is private")
 	}
 }
 
-// takesLoneWord reports whether too few agreeing nodes are enough. They are if nobody has ever told of
-// protocol 3, or if only the recipient's member has, and no other answers. Refusing would then protect
-// nothing: that member could have denied the protocol from the start.
-func (l *Ledger) takesLoneWord(recipient *node, agreeing []*node) bool {
-	reporters := l.reporters()
-	isAlone := countMembers(slices.Concat(reporters, agreeing, []*node{recipient})) == 1
-	return !l.expectsProtocol3 && (len(reporters) == 0 || isAlone)
-}
-
-// warnOfLoneWord warns once, also if the agreeing nodes deny protocol 3, or that others have nodes:
-// that could be their lie.
-func (l *Ledger) warnOfLoneWord(agreeing []*node) {
-	l.loneWordWarning.Do(func() {
-		var members []string
-		for _, n := range agreeing {
-			members = append(members, n.member)
+func (l *Ledger) askNext(recipient *node) {
+	questions := &recipient.questions
+	questions.asking.Lock()
+	defer questions.asking.Unlock()
+	questions.mu.Lock()
+	q := questions.next
+	questions.next = nil
+	questions.mu.Unlock()
+	defer close(q.done)
+	for page := range slices.Chunk(slices.Collect(maps.Keys(q.statuses)), pathsAtOnce) {
+		statuses, err := trustedAnswer(l.open, l, recipient, checkPaths(page))
+		if err != nil {
+			q.err = err
+			return
 		}
-		slices.Sort(members)
-		who := strings.Join(slices.Compact(members), " and ") + " say"
-		if countMembers(agreeing) == 1 {
-			who += "s"
-		}
-		slog.Warn("twinledger: only " + who + " which series are private, and could lie to get " +
-			"their samples. Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes.")
-	})
-}
-
-// hasProtocol3At reports whether a node has told of protocol 3, or that is more than one other member's claim.
-func (l *Ledger) hasProtocol3At(n *node) bool {
-	reporters := l.reporters()
-	return n.hasProtocol3.Load() || l.expectsProtocol3 ||
-		countMembers(reporters) > 1 || slices.ContainsFunc(reporters, (*node).isOwn)
-}
-
-type reply[T any] struct {
-	node   *node
-	answer T
-	err    error
-}
-
-// askAtOnce asks each node a question, and for the protocol. It spares those that fail.
-func askAtOnce[T any](ctx context.Context, l *Ledger, nodes []*node, recipient *node, try attempt[T]) []reply[T] {
-	replies := make([]reply[T], len(nodes))
-	var asking sync.WaitGroup
-	for i, n := range nodes {
-		patience := min(lateAfter, l.timeout/5)
-		if n == recipient || !hasPassed(&n.sparedUntil) {
-			patience = 2 * lateAfter
-		} else if n.isOwn() {
-			patience = lateAfter / 2
-		}
-		asking.Go(func() { l.learnProtocol(ctx, n, patience) })
-		asking.Go(func() {
-			limited, cancel := context.WithTimeout(ctx, patience)
-			defer cancel()
-			answer, err := try(limited, n)
-			if replies[i] = (reply[T]{n, answer, err}); err == nil {
-				n.sparedUntil.Store(0)
-			} else if ctx.Err() == nil && !asError(err).final {
-				n.spare()
-			}
-		})
-	}
-	asking.Wait()
-	return replies
-}
-
-// learnProtocol notes protocol 3 and the number of members, if a node reports them in time.
-func (l *Ledger) learnProtocol(ctx context.Context, n *node, patience time.Duration) {
-	if !l.hasProtocol3At(n) || !n.hasCounted.Load() {
-		ctx, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
-		l.consortium(ctx, n)
-	}
-}
-
-func (n *node) spare() { n.sparedUntil.Store(time.Now().Add(15 * time.Second).UnixMicro()) }
-
-// demoteSpared keeps the next write from starting at the silent nodes that made a recipient look late.
-func (l *Ledger) demoteSpared() {
-	for _, n := range l.nodes {
-		if !hasPassed(&n.sparedUntil) {
-			l.demote(n)
+		for i, path := range page {
+			q.statuses[path] = statuses[i]
 		}
 	}
 }
 
-// ownNode returns a node of the own member that has not just failed to answer, or nil.
-func (l *Ledger) ownNode() *node {
-	return l.first(func(n *node) bool { return n.isOwn() && hasPassed(&n.sparedUntil) })
+// checkPaths returns the attempt that asks a node about a page of paths. The question has no value.
+func checkPaths(page []twinPath) attempt[[pathsAtOnce]pb.PathStatus] {
+	request := &pb.CheckPathsRequest{}
+	for _, path := range page {
+		twin := &pb.TwinPaths{TwinId: path.twin, Paths: []string{path.path}}
+		if path.isCreated {
+			twin.NewModel = &path.newModel
+		}
+		request.Twins = append(request.Twins, twin)
+	}
+	return func(ctx context.Context, n *node) (statuses [pathsAtOnce]pb.PathStatus, _ error) {
+		answer, err := n.ledger.CheckPaths(ctx, request)
+		if err != nil {
+			return statuses, err
+		} else if len(answer.Statuses) != len(page) {
+			return statuses, errorf(ErrAnswerUnproven, "%s answered about other paths", n)
+		}
+		copy(statuses[:], answer.Statuses)
+		return statuses, nil
+	}
 }

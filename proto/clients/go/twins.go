@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"strings"
 
 	pb "twinledger.example/twinledger/twinledgerv1"
@@ -18,15 +19,10 @@ func (t Twins) Create(ctx context.Context, c Create) (*Receipt, error) {
 	return t.ledger.Submit(ctx, c)
 }
 
-// Update changes a twin's properties. A private path is refused, and so is an erased one unless u is Public.
+// Update changes a twin's properties. A private path is refused. So are an erased one, and a new one
+// beside private data, unless u is Public.
 func (t Twins) Update(ctx context.Context, u Update) (*Receipt, error) {
-	signed, err := t.ledger.signFitted(ctx, u)
-	if err != nil {
-		return nil, err
-	} else if err := t.ledger.private.check(signed.values.paths); err != nil {
-		return nil, err
-	}
-	return t.ledger.Send(ctx, signed)
+	return t.ledger.Submit(ctx, u)
 }
 
 // Relate adds a relationship.
@@ -75,11 +71,21 @@ func (t Twins) twinOf(answer *pb.GetTwinResponse) (*Twin, error) {
 			twin.Reported[PathName(property.Path)] = value
 		}
 	}
-	for _, private := range t.ledger.private.note(m) {
-		section, path, _ := strings.Cut(private.path, "/")
-		twin.Private = append(twin.Private, section+"/"+PathName(path))
+	for _, content := range m.Contents {
+		section, path, _ := strings.Cut(content.Path, "/")
+		isPublicAgain := slices.ContainsFunc(m.Properties, func(property *pb.Property) bool {
+			return overlap(content.Path, pathOf(property.Section, property.Path))
+		})
+		if section != "file" && !isPublicAgain {
+			twin.Private = append(twin.Private, section+"/"+PathName(path))
+		}
 	}
 	return twin, nil
+}
+
+// overlap reports whether one path lies at, above or below the other.
+func overlap(one, other string) bool {
+	return strings.HasPrefix(one+"/", other+"/") || strings.HasPrefix(other+"/", one+"/")
 }
 
 // Get returns the twin with this name or id.

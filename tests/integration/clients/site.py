@@ -18,6 +18,7 @@ from tests.support.nodes.lying_node import METHODS, LyingNode, trusting
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Operation, Profile, Role, SyncLedger, connect, connect_sync
 from twinledger.devnet.upgrading import vote_for_newest
+from twinledger.v1.ledger_service_pb2 import PATH_STATUS_PUBLIC
 
 
 class Site:
@@ -83,6 +84,13 @@ class ForeignNode(LyingNode):
     def _keep(self, request: bytes) -> bytes:
         self.received += request
         return request
+
+
+def calling_all_public(method: str, answer: Any) -> Any:
+    """The lie of a node that wants to be handed private values."""
+    if method == "LedgerService.CheckPaths":
+        answer.statuses[:] = [PATH_STATUS_PUBLIC] * len(answer.statuses)
+    return answer
 
 
 def profile_of(*nodes: ForeignNode) -> Profile:

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 from google.protobuf.message import Message
 
-from tests.integration.clients.site import ForeignNode, Site, fails, messages
+from tests.integration.clients.site import Site, fails, messages
 from tests.support.client.fake_node import Refusal
 from tests.support.clients.drivers import ANSWER_SECONDS, Client, ClientError, Driver
 from tests.support.clients.values import assert_same
@@ -271,17 +271,22 @@ def test_a_plain_write_to_a_private_path_reaches_no_block(client: Client, ledger
     assert ledger.twins.get(twin).reported == {"price": 4200}
 
 
-def test_a_plain_write_does_not_publish_an_erased_path_that_the_client_has_read(
+def test_a_new_name_beside_private_data_needs_the_option_that_its_error_names(
     client: Client, ledger: SyncLedger, twin: str
 ):
+    option = {"python": "public", "go": "set Public", "typescript": "pass public: true"}
     ledger.twins.create(twin, set={"price": 4200}, readers=[])
-    ledger.content.erase(twin, "price")
-    client.call("update", twin=twin, set={"note": "a read after this write sees the erasure"})
-    client.call("get", twin=twin)
-    with fails("PROPERTY_IS_PRIVATE"):
-        client.call("update", twin=twin, set={"price": 4100})
+    samples = {"flow": [[Timestamp(NEW_YEAR_US), 12.5]]}
+    for call, values in (("update", {"set": {"site": "Ulm"}}), ("record", {"samples": samples})):
+        with pytest.raises(ClientError, match=r"PROPERTY_IS_PRIVATE.*is new") as refused:
+            client.call(call, twin=twin, **values)
+        assert option[client.driver.language] in refused.value.message
+        client.call(call, twin=twin, public=True, **values)
+    client.call("update", twin=twin, set={"site": "Aalen"})
+    client.call("record", twin=twin, samples={"flow": [[Timestamp(NEW_YEAR_US + 1), 13.5]]})
     ledger.linearize()
-    assert "price" not in ledger.twins.get(twin).reported
+    assert ledger.twins.get(twin).reported["site"] == "Aalen"
+    assert [*ledger.twins.samples(twin, "flow").values] == [12.5, 13.5]
 
 
 def test_an_erased_path_and_a_sample_under_a_private_name_need_the_option_public(
@@ -299,24 +304,6 @@ def test_an_erased_path_and_a_sample_under_a_private_name_need_the_option_public
     ledger.linearize()
     assert ledger.twins.get(twin).reported["price"] == 1
     assert ledger.twins.samples(twin, "pulse").values == [73]
-
-
-def test_a_plain_write_to_a_private_path_reaches_no_node_of_another_member(
-    site: Site, ledger: SyncLedger, driver: Driver, twin: str
-):
-    ledger.twins.create(twin, set={"price": 4200}, readers=[])
-    secret, public = {"price": "a secret"}, {"note": "no secret"}
-    with ForeignNode(site) as proxy, site.connect(driver, profile=trusting(proxy)) as client:
-        with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
-            client.call("update", twin=twin, set=secret)
-        sample = [Timestamp(1_735_732_800_000_000), "a secret"]
-        with pytest.raises(ClientError, match="PROPERTY_IS_PRIVATE"):
-            client.call("record", twin=twin, samples={"price": [sample]})
-        updates = messages(*(op.update_twin(twin, set=each) for each in (secret, public)))
-        kept_out, sent = client.call("submit_many", operations=updates)
-    assert (kept_out["error"]["code"], "error" in sent) == ("PROPERTY_IS_PRIVATE", False)
-    assert b"no secret" in proxy.received
-    assert b"a secret" not in proxy.received
 
 
 def test_a_write_whose_answer_is_lost_is_unknown_and_is_settled_afterwards(

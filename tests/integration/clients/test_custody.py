@@ -15,7 +15,7 @@ from twinledger.client import operations as op
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
 CONTRACT = """rule {0} for twin "{0}" follows the twin ends only with maker, polar
-writes without a grant when t > 8 then set quality = "bad"
+writes without a grant when telemetry.t > 8 then set quality = "bad"
 """
 HOUR_US = 3_600_000_000
 _numbers = itertools.count(1)

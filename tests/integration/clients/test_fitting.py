@@ -1,5 +1,6 @@
 """When clients fit values to a model, and whom they ask. ../inputs has the values themselves."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -106,14 +107,15 @@ def test_another_members_node_has_no_say_in_what_is_signed(
     ledger.twins.create(twin, model=FAN)
     with (
         ForeignNode(site) as proxy,
-        site.connect(driver, profile=trusting(proxy)) as client,
+        site.connect(driver, profile=replace(trusting(proxy), trust=("other",))) as client,
         fails("MODEL_VIOLATION", type="Rejected"),
     ):
         client.call("update", twin=twin, set={"mode": "eco"})
 
 
 def test_rejections_and_refusals_have_fields(client: Client, ledger: SyncLedger, twin):
-    ledger.twins.create(twin, set={"price": 4200}, readers=[])
+    ledger.twins.create(twin, set={"n": 0})
+    ledger.twins.update(twin, set={"price": 4200}, readers=[])
     with fails("VERSION_MISMATCH", type="Rejected") as rejected:
         client.call("update", twin=twin, set={"n": 1}, expected_version=9)
     assert rejected.value.fields.items() >= {"twin": twin, "expected_version": "9"}.items()

@@ -59,14 +59,21 @@ def verdicts(site: Site) -> list[str]:
     return [site.node.outcome(site.node.transaction(each, FAILING)) for each in CASES]
 
 
-def test_every_operation_reaches_a_block_and_gets_the_same_verdict(client: Client, verdicts):
+@pytest.fixture
+def client(site: Site, driver: Driver) -> Iterator[Client]:
+    """The examples have times in 1970."""
+    with site.connect(driver, allow_implausible=True) as client:
+        yield client
+
+
+def test_every_operation_is_executed_and_gets_the_same_verdict(client: Client, verdicts):
     signed = [client.call("sign", operations=messages(each, FAILING)) for each in CASES]
     assert [signed_operations(each) for each in signed] == [[each, FAILING] for each in CASES]
     answers = [client.begin("send", transaction=each["id"]) for each in signed]
     for answer, verdict in zip(answers, verdicts, strict=True):
         with fails(verdict, type="Rejected") as rejected:
             answer.result()
-        assert rejected.value.height > 0
+        assert rejected.value.height > 0 or "kept_out" in rejected.value.fields
 
 
 _SCALARS = {

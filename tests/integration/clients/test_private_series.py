@@ -6,17 +6,13 @@ from itertools import product
 import pytest
 
 from tests.integration.clients.site import ForeignNode, Site, fails, messages, profile_of
-from tests.support.client.fake_node import Refusal
 from tests.support.clients.drivers import Client, ClientError, Driver
-from tests.support.nodes.lying_node import METHODS, honest
-from tests.support.nodes.single_node import SingleNode
 from tests.support.twins.every_operation import SINCE_PROTOCOL_3
 from twinledger.client import Rejected, Samples, SyncLedger, Timestamp, connect, connect_sync
 from twinledger.client import operations as op
 from twinledger.client.delivery.private.single import PrivateWrite
-from twinledger.client.ledger import session_of, writer_of
+from twinledger.client.ledger import writer_of
 from twinledger.client.private_series.privacy import Privacy
-from twinledger.client.sending.trusted import has_private_series
 from twinledger.ledger.limits import DAY_US
 
 in_go_and_typescript = pytest.mark.parametrize("driver", ["go", "typescript"], indirect=True)
@@ -42,7 +38,7 @@ def test_no_read_takes_the_last_public_sample_for_the_latest_or_skips_a_private_
     ledger.submit(op.create_twin(twin), op.record(twin, {"pulse": [(time_us, 60)]}))
     ledger.submit(op.bind_series(twin, ["pulse"], READERS))
     with site.connect(driver, verify=verify) as client:
-        cursor = client.call("update", twin=twin, set={"note": "later reads see it"})["cursor"]
+        cursor = client.call("update", twin=twin, set={"note": "for reads"}, public=True)["cursor"]
         client.call("watch", prefix=twin, after=cursor)
         asyncio.run(record_at_once(site, twin, Samples([time_us + 1, time_us + DAY_US], [61, 62])))
         twins = client.call("get", twin=twin), *client.call("list", prefix=twin)
@@ -64,7 +60,7 @@ def test_a_sample_reaches_no_block_and_no_node_of_another_member(
         with pytest.raises(ClientError, match=r"PROPERTY_IS_PRIVATE.*use REST"):
             client.call("record", twin=twin, samples=SAMPLES, public=public)
     samples = {"pulse": [(1_735_732_800_000_000, "a secret")]}
-    behind_a_fault = messages(op.update_twin("nobody", set={"a": 1}), op.record(twin, samples))
+    behind_a_fault = messages(op.retire_twin("nobody"), op.record(twin, samples))
     with (
         ForeignNode(site) as proxy,
         ForeignNode(site, "third-1") as third,
@@ -111,35 +107,30 @@ def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
         bound_late += messages(op.bind_series(f"{twin}-open", ["pulse"], READERS))
         with pytest.raises(ClientError, match="IS_PRIVATE"):
             other.call("submit", operations=bound_late)
-        creation = op.create_twin(at_once, model=twin).SerializeToString()
-        proxy.refuse = lambda _, request: Refusal("ACCESS_DENIED") if creation in request else None
-        third.refuse = proxy.refuse
-        with pytest.raises(ClientError, match="send the samples separately"):
-            other.call("submit", operations=secret)
     assert (
         b"no secret" in proxy.received + third.received,
         b"a secret" in proxy.received + third.received,
     ) == (True, False)
 
 
-def test_any_node_gets_a_creation_with_samples_while_no_model_is_private(driver: Driver, tmp_path):
-    with SingleNode(tmp_path) as node:
-        site = Site(node)
-        with (
-            ForeignNode(site) as proxy,
-            ForeignNode(site, "third-1") as third,
-            site.connect(driver, profile=profile_of(proxy, third)) as other,
-        ):
-            sample = op.record("cot", {"pulse": [(1_735_732_800_000_000, 60)]})
-            creation = op.create_twin("cot", model="Open")
-            operations = messages(creation, sample)
+def test_any_node_gets_a_creation_with_samples_unless_it_comes_with_a_private_model(
+    site: Site, driver: Driver, twin: str
+):
+    with (
+        ForeignNode(site) as proxy,
+        ForeignNode(site, "third-1") as third,
+        site.connect(driver, profile=profile_of(proxy, third)) as other,
+    ):
+        sample = op.record(twin, {"pulse": [(1_735_732_800_000_000, 60)]})
+        operations = messages(op.create_twin(twin, model="Open"), sample)
+        other.call("submit", operations=operations)
+        with fails("TWIN_EXISTS", type="Rejected"):
             other.call("submit", operations=operations)
-            with fails("TWIN_EXISTS", type="Rejected"):
-                other.call("submit", operations=operations)
-            secret = op.record("bed", {"pulse": [(1_735_732_800_000_000, "a secret")]})
-            private = op.set_private_model("Ward", READERS), op.create_twin("bed", model="Ward")
-            with pytest.raises(ClientError, match="send the samples separately"):
-                other.call("submit", operations=messages(creation, *private, secret))
+        bed = f"{twin}-bed"
+        secret = op.record(bed, {"pulse": [(1_735_732_800_000_000, "a secret")]})
+        private = op.set_private_model(bed, READERS), op.create_twin(bed, model=bed)
+        with pytest.raises(ClientError, match="send the values separately"):
+            other.call("submit", operations=messages(*private, secret))
     assert b"a secret" not in proxy.received + third.received
 
 
@@ -162,54 +153,17 @@ def test_python_keeps_back_samples_that_their_own_transaction_makes_private(
     ):
         secret = with_creation(twin, "a secret")
         for operations in (secret, [op.ask_approval(secret, READERS, "a bed")]):
-            with pytest.raises(Rejected, match="send the samples separately"):
+            with pytest.raises(Rejected, match="SERIES_IS_PRIVATE"):
                 other.submit(*operations)
         other.submit(*with_creation("Open", "no secret"))
     assert b"a secret" not in proxy.received + third.received
 
 
-def test_python_learns_of_protocol_3_unasked_although_its_recipient_denies_it(
-    site: Site, monkeypatch
-):
-    def deny(method: str, answer):
-        if method == "ConsortiumService.GetConsortium":
-            answer.protocol = b""
-        return answer
-
-    async def learn() -> None:
-        async with connect(profile=profile, identity=site.admin, discover=False) as ledger:
-            session = session_of(ledger)
-            assert not await has_private_series(session)
-            third.lie = honest
-            while not session.has_protocol_3:
-                await ledger.linearize()
-
-    monkeypatch.setattr("twinledger.client.connecting._REFRESH_SECONDS", 0)
-    with ForeignNode(site) as liar, ForeignNode(site, "third-1") as third:
-        liar.lie = third.lie = deny
-        profile = profile_of(liar, third)
-        asyncio.run(asyncio.wait_for(learn(), 30))
-
-
 @in_go_and_typescript
-def test_a_node_of_an_earlier_release_still_gets_samples(
-    site: Site, driver: Driver, ledger: SyncLedger, twin: str, monkeypatch
-):
-    earlier = [each for each in METHODS if each.name != "GetWriteTerms"]
-    monkeypatch.setattr("tests.integration.clients.site.METHODS", earlier)
-    ledger.twins.create(twin)
-    with (
-        ForeignNode(site) as proxy,
-        ForeignNode(site, "third-1") as third,
-        site.connect(driver, profile=profile_of(proxy, third)) as other,
-    ):
-        other.call("record", twin=twin, samples=SAMPLES)
-
-
-@in_go_and_typescript
-def test_every_operation_of_protocol_3_gets_the_same_verdict(client: Client, site: Site):
-    for each in SINCE_PROTOCOL_3:
-        operations = each, op.retire_twin("absent")
-        signed = client.call("sign", operations=messages(*operations))
-        with fails(site.node.outcome(site.node.transaction(*operations)), type="Rejected"):
-            client.call("send", transaction=signed["id"])
+def test_every_operation_of_protocol_3_gets_the_same_verdict(driver: Driver, site: Site):
+    with site.connect(driver, allow_implausible=True) as client:
+        for each in SINCE_PROTOCOL_3:
+            operations = each, op.retire_twin("absent")
+            signed = client.call("sign", operations=messages(*operations))
+            with fails(site.node.outcome(site.node.transaction(*operations)), type="Rejected"):
+                client.call("send", transaction=signed["id"])

@@ -29,6 +29,7 @@ from twinledger.client import (
     connect,
     operations,
 )
+from twinledger.client.sending.consent import consenting
 from twinledger.ledger import escapes
 
 CYCLE: list[Any] = []
@@ -62,8 +63,9 @@ class Signer:
 class Calls:
     """The calls of a connected client. Operations and transactions are hex."""
 
-    def __init__(self, ledger: Ledger, stack: AsyncExitStack) -> None:
+    def __init__(self, ledger: Ledger, stack: AsyncExitStack, allow_implausible: bool) -> None:
         self.ledger, self.stack = ledger, stack
+        self.allow_implausible = allow_implausible
         self.signed: dict[str, SignedTransaction] = {}
         self.updates: AsyncIterator[TwinUpdate]
 
@@ -209,11 +211,13 @@ clients: dict[int, Calls] = {}
 numbers = itertools.count(1)
 
 
-async def connected(profile: str, key: str, signer: bool = False, **options: Any) -> int:
+async def connected(
+    profile: str, key: str, signer: bool = False, allow_implausible: bool = False, **options: Any
+) -> int:
     identity, stack, number = Identity.load(key), AsyncExitStack(), next(numbers)
     identity = Identity(identity.name, Signer(identity)) if signer else identity
     connection = connect(profile=Profile.load(profile), identity=identity, **options)
-    clients[number] = Calls(await stack.enter_async_context(connection), stack)
+    clients[number] = Calls(await stack.enter_async_context(connection), stack, allow_implausible)
     return number
 
 
@@ -223,7 +227,8 @@ async def run(call: str, client: int = 0, **arguments: Any) -> Any:
     if call == "escape":
         return [escaped(arguments["kind"], each) for each in arguments["names"]]
     try:
-        return await getattr(clients[client], call)(**arguments)
+        with consenting(allow_implausible=clients[client].allow_implausible):
+            return await getattr(clients[client], call)(**arguments)
     except OutcomeUnknown as unknown:
         clients[client].signed[unknown.transaction_id.hex()] = unknown.transaction
         raise

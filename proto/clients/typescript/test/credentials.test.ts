@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { inspect } from "node:util";
+import { checkProfile } from "../src/client/credentials.js";
 import { toHex } from "../src/core/bytes.js";
 import { loadIdentity, loadProfile } from "../src/index.js";
 
@@ -87,6 +88,8 @@ test("a profile may name a zone and trusted members", async () => {
   for (const line of ["zone = 1", 'trust = "maker"', "trust = [1]"]) {
     await assert.rejects(loadProfile(saved(`${line}\n${PROFILE}`)), { code: "CONFIG_INVALID" });
   }
+  const profile = { ...(await loadProfile(saved(PROFILE))), trust: "maker" as never };
+  assert.throws(() => checkProfile(profile), { code: "CONFIG_INVALID" });
 });
 
 test("a profile's key is relative to it, and what it does not define is refused", async () => {

@@ -135,20 +135,17 @@ test("every name is an own name", async () => {
   assert.deepEqual(names, ["Wärme", "Start pump", "feeds into"]);
 });
 
-test("a path that was read as private gets no plain value until its owner publishes it", async () => {
+test("an erased path is listed as private until its owner publishes it", async () => {
   const contents = [{ path: "reported/price", holders: [{ member: "a" }] }]; // erased: no readers
   const properties = [{ path: "price", value, origin }];
-  for (const [twin, isSent] of [
+  for (const [twin, isPublic] of [
     [{ contents }, false],
     [{ contents, properties, owner: "b" }, false],
     [{ contents, properties }, true],
     [{ contents: [{ path: "reported/price" }], properties, owner: "b" }, true],
   ] as const) {
-    const { twins, calls } = scripted(twin);
-    await twins.get("pump-7");
-    const error = await twins.update("pump-7", { set: { "price/net": 1 } }).catch((it) => it);
-    assert.equal(error.code === "PROPERTY_IS_PRIVATE", !isSent);
-    assert.equal(calls.includes("Submit"), isSent);
+    const { privatePaths } = await scripted(twin).twins.get("pump-7");
+    assert.deepEqual(privatePaths, isPublic ? [] : ["reported/price"]);
   }
 });
 

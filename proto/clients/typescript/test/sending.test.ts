@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
 import { create, type DescMethod, fromBinary } from "@bufbuild/protobuf";
+import { bodyOf } from "../src/client/disclosure.js";
 import { fromMessage, NotAccepted, NotReached } from "../src/client/failures.js";
 import { Ledger } from "../src/client/ledger.js";
 import { LightClient } from "../src/client/light-client.js";
@@ -11,6 +12,7 @@ import { Nodes } from "../src/client/nodes.js";
 import { Reads } from "../src/client/reads.js";
 import { Sender } from "../src/client/sender.js";
 import { Session } from "../src/client/session.js";
+import { PUBLIC_SALT } from "../src/client/signing.js";
 import { toHex } from "../src/core/bytes.js";
 import { fromWire, toWire } from "../src/core/values.js";
 import {
@@ -20,10 +22,9 @@ import {
   operations,
   SignedTransaction,
 } from "../src/index.js";
-import { TransactionStatusSchema } from "../src/v1/ledger_service_pb.js";
+import { PathStatus, TransactionStatusSchema } from "../src/v1/ledger_service_pb.js";
 import { SignedTransactionSchema, TransactionBodySchema } from "../src/v1/transaction_pb.js";
 import { checkSignatures } from "../src/verify/claims/transactions.js";
-import type { Consortium } from "../src/verify/result.js";
 
 /** A node's reaction to a transaction: an outcome, an error, or a function that gives one. */
 type Reaction = "COMMITTED" | "REJECTED" | Error | (() => Error);
@@ -33,12 +34,6 @@ const LOST = new LedgerError("CONNECTION_LOST");
 const REFUSED = new NotAccepted("UNKNOWN_SIGNER");
 const ADMIN = identityOf("a/admin", new Uint8Array(32));
 const RETIRE = { kind: { case: "retireTwin", value: { twinId: "pump-7" } } } as const;
-const LIMITS = {
-  max_operations: 1000n,
-  max_transaction_bytes: 262_144n,
-  max_block_work: 400_000n,
-  max_path_depth: 8n,
-};
 
 /** Also checks the signatures, with the verifier. */
 function statusOf(raw: Uint8Array, outcome: string) {
@@ -70,7 +65,8 @@ function consortium(...reactions: Reaction[]) {
     ) => {
       onSend?.();
       if (reaction === DOWN) throw reaction;
-      if (method.name !== "Submit") return { receipt: { code: "PROPERTY_IS_PRIVATE" } };
+      if (method.name !== "Submit" && reaction === LOST) throw reaction;
+      if (method.name !== "Submit") return { statuses: [PathStatus.PRIVATE_NAME] };
       received.push([node.id, toHex(request.transaction)]);
       if (typeof reaction === "string") return { status: statusOf(request.transaction, reaction) };
       throw reaction instanceof Error ? reaction : reaction();
@@ -78,7 +74,6 @@ function consortium(...reactions: Reaction[]) {
     Object.assign(node, { call, open: async () => committingStream() });
   }
   const session = new Session(nodes, Number.POSITIVE_INFINITY);
-  session.limits = LIMITS as Consortium["limits"];
   const ledger = new Ledger(
     new Sender(session, new Reads(session, new LightClient(session, undefined), false)),
   );
@@ -146,8 +141,29 @@ test("an abort leaves the outcome unknown only after sending, and send then sett
 test("a plain value for a private path reaches no other member's node", async () => {
   const { ledger, asked } = consortium(DOWN);
   const write = ledger.twins.update("pump-7", { set: { price: 4200 } });
-  await assert.rejects(write, { name: "Rejected", code: "PROPERTY_IS_PRIVATE" });
+  await assert.rejects(write, {
+    name: "Rejected",
+    code: "PROPERTY_IS_PRIVATE",
+    nextStep: /pass public: true/,
+  });
   assert.equal(asked(), "");
+});
+
+test("many transactions are declared public at once", async () => {
+  const items = [operations.updateTwin("pump-7", { set: { price: 4200 } })];
+  const results = await Array.fromAsync(consortium().ledger.submitMany(items, { public: true }));
+  const salts = results.map(({ transaction }) => bodyOf(transaction).salt.subarray(0, 4));
+  assert.deepEqual(salts.map(toHex), [toHex(PUBLIC_SALT)]);
+});
+
+test("a third of the members, and at least two, must agree on what is private", () => {
+  const enough = (members: number) => {
+    const ids = Array.from({ length: members }, (_, number) => `m${number}-1`);
+    const nodes = [...ids, "m0-2"].map((id) => ({ id, address: "", certificates: [] }));
+    const profile = { chainId: new Uint8Array(32), nodes, height: 0, insecure: true };
+    return new Nodes(profile, ADMIN, ["m0-1"], false).enough;
+  };
+  assert.deepEqual([1, 2, 6, 7, 9, 10].map(enough), [2, 2, 2, 3, 3, 4]);
 });
 
 test("a message that protobuf would silently alter is not signed", async () => {

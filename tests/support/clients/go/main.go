@@ -39,6 +39,7 @@ type request struct {
 	ObservedAt                                 value   `json:"observed_at"`
 	ExpectedVersion                            *uint64 `json:"expected_version"`
 	Public                                     bool
+	AllowImplausible                           bool    `json:"allow_implausible"`
 	AfterVersion                               uint64  `json:"after_version"`
 	TimeoutSeconds                             float64 `json:"timeout_seconds"`
 	LifetimeSeconds                            float64 `json:"lifetime_seconds"`
@@ -98,6 +99,7 @@ type remoteKey struct{ crypto.Signer }
 
 func connect(r request) (err error) {
 	config := tl.Config{Profile: r.Profile, Key: r.Key, Timeout: duration(r.TimeoutSeconds)}
+	config.AllowImplausible = r.AllowImplausible
 	if r.Signer {
 		var file map[string]any
 		if err := json.Unmarshal(tl.Must(os.ReadFile(r.Key)), &file); err != nil {

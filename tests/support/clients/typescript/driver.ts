@@ -16,7 +16,7 @@ type Request = Record<Texts, string> &
   Record<Numbers, number> &
   Record<"names" | "operations", string[]> &
   Partial<Record<"model" | "error" | "after", string>> &
-  Partial<Record<"signer" | "discover" | "verify" | "certified", boolean>> &
+  Partial<Record<"signer" | "allow_implausible" | "discover" | "verify" | "certified", boolean>> &
   Partial<Record<"expected_version" | "after_version", number>> &
   Partial<Record<"public" | "with_parts" | "keeps_custody" | "grants_writes", boolean>> &
   Partial<Record<"note" | "reservation", string>> &
@@ -236,7 +236,8 @@ async function run(request: Request): Promise<unknown> {
   if (call !== "connect") return known(CALLS[call])(known(ledgers.get(client)), request);
   const identity = request.signer ? await remoteKey(key) : key;
   const profile = await tl.loadProfile(request.profile);
-  ledgers.set(id, await tl.connect({ profile, identity, discover, verify, ...timeout(request) }));
+  const options = { discover, verify, allowImplausible: request.allow_implausible };
+  ledgers.set(id, await tl.connect({ profile, identity, ...options, ...timeout(request) }));
   return id;
 }
 

@@ -16,6 +16,7 @@ import {
   NotAccepted,
   NotReached,
   NotSigned,
+  NotTrusted,
   REFUSED_FOR_NOW,
   RETRYABLE,
   Unconfirmed,
@@ -30,9 +31,13 @@ export const LATE_MS = 2_000;
 const AT_ONCE = 2;
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 1_000;
+/** Asking another node cannot change these. */
+const FINAL = [NotSigned, NotTrusted, KeptOut];
 
 /** Asks one node. It must end soon after its limit's signal. */
 export type Attempt<T> = (node: RemoteNode, limit: Limit) => Promise<T>;
+
+type NodeTest = (node: RemoteNode) => boolean;
 
 /** Returns the pause after a number of failures: none during a round of the nodes, then growing. */
 function pauseMs(failures: number, failure: LedgerError, nodes: Nodes): number {
@@ -51,7 +56,10 @@ class Refusals {
   #busy = new Set<string>();
   #silent = new Set<string>();
 
-  constructor(readonly nodes: Nodes) {}
+  constructor(
+    readonly nodes: Nodes,
+    readonly prefers: NodeTest,
+  ) {}
 
   /** The refusal to report if no other node can be asked. */
   get best(): LedgerError | undefined {
@@ -79,12 +87,15 @@ class Refusals {
   /** Returns a node to ask in addition to the running ones, if there is one. */
   another(running: RemoteNode[]): RemoteNode | undefined {
     const isSpent = (id: string) => this.#silent.has(id) || this.#hasRefused(id);
-    return this.nodes.first(({ id }) => !isSpent(id) && !running.some((node) => node.id === id));
+    const isLeft = ({ id }: RemoteNode) => !isSpent(id) && !running.some((node) => node.id === id);
+    return (
+      this.nodes.first((node) => isLeft(node) && this.prefers(node)) ?? this.nodes.first(isLeft)
+    );
   }
 
   /** Records a failure. Throws it if retrying cannot help and enough members gave the same. */
   note(node: RemoteNode, failure: LedgerError): void {
-    if (failure instanceof NotSigned || failure instanceof KeptOut) throw failure;
+    if (FINAL.some((kind) => failure instanceof kind)) throw failure;
     if (RETRYABLE.has(failure.code)) {
       this.#undecided.add(node.id);
       if (REFUSED_FOR_NOW.has(failure.code)) this.#busy.add(node.id);
@@ -149,13 +160,17 @@ export class Attempts<T> {
   #failures = 0;
   #failure: LedgerError | undefined;
 
-  /** With `isLate`, that function and not the time decides when a node has had its chance. */
+  /**
+   * With `isLate`, that function and not the time decides when a node has had its chance. The nodes
+   * that it `prefers` come before the others.
+   */
   constructor(
     readonly nodes: Nodes,
     readonly limit: Limit,
-    readonly isLate?: (node: RemoteNode) => boolean,
+    readonly isLate?: NodeTest,
+    prefers: NodeTest = () => true,
   ) {
-    this.refusals = new Refusals(nodes);
+    this.refusals = new Refusals(nodes, prefers);
   }
 
   /** Returns the first answer. Throws the final refusal, the last failure, or an abort's reason. */

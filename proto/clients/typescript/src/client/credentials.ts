@@ -43,8 +43,6 @@ export interface Profile {
   readonly trust?: readonly string[];
   /** The zone of times that state none. This client takes no such time. */
   readonly zone?: string;
-  /** The path from which it was loaded. A client notes beside it who has told of protocol 3. */
-  readonly file?: string;
 }
 
 type Table = Record<string, unknown>;
@@ -53,6 +51,7 @@ const FILE_BYTES_MAX = 1 << 20;
 /** Stands before the 32 bytes of an Ed25519 key in PKCS #8 (RFC 8410). */
 const PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex");
 const NONCE_BYTES = 24;
+const BAD_TRUST = 'trust must be a list of members, such as ["maker"]';
 
 /** Reads a profile file, or throws CONFIG_INVALID. */
 export function loadProfile(path: string): Promise<Profile> {
@@ -64,10 +63,7 @@ export function loadProfile(path: string): Promise<Profile> {
     check(typeof insecure === "boolean", "insecure must be true or false");
     check(isWithin(height, 0, Number.MAX_SAFE_INTEGER), "height must be a whole number");
     check(key === undefined || typeof key === "string", "key must be the name of a file");
-    check(
-      Array.isArray(trust) && trust.every((member) => typeof member === "string"),
-      'trust must be a list of members, such as ["maker"]',
-    );
+    check(isListOfMembers(trust), BAD_TRUST);
     check(zone === undefined || typeof zone === "string", "zone must be the name of a time zone");
     check(Array.isArray(nodes) && nodes.length > 0, "nodes must be a list of at least one");
     const trusted = nodes.map((node) => trustedNode(node, insecure));
@@ -82,7 +78,6 @@ export function loadProfile(path: string): Promise<Profile> {
       firstNode: first?.id,
       trust,
       zone,
-      file: resolve(path),
     };
   });
 }
@@ -92,8 +87,14 @@ export function checkProfile(profile: Profile): Profile {
   if (!profile?.nodes?.length || !(profile.chainId instanceof Uint8Array)) {
     fail("BAD_REQUEST", "pass profile: the path of a profile, or what await loadProfile returns");
   }
+  if (!isListOfMembers(profile.trust ?? [])) fail("CONFIG_INVALID", BAD_TRUST);
   const bare = profile.nodes.find((node) => !profile.insecure && !node.certificates?.length);
   return bare ? fail("CONFIG_INVALID", `the profile has no certificate of ${bare.id}`) : profile;
+}
+
+/** A text would not do: it includes the name of every member that is a part of it. */
+function isListOfMembers(trust: unknown): trust is string[] {
+  return Array.isArray(trust) && trust.every((member) => typeof member === "string");
 }
 
 function trustedNode(table: Table, insecure: boolean): TrustedNode {

@@ -4,7 +4,8 @@
  *     LedgerError            has a code from the catalogue
  *     |-- NotAccepted        the node refused the request
  *     |   |-- NotReached     no connection was made, so the node never saw the request
- *     |   `-- NotSigned      the caller's own key failed
+ *     |   |-- NotSigned      the caller's own key failed
+ *     |   `-- NotTrusted     the client can ask too few members to hand a value to any
  *     |-- Unconfirmed        too few nodes refused, and the others were busy
  *     |-- NoEffect           the transaction has no effect and never will
  *     |   |-- Rejected       it is in a block, or was kept out for a private or unfit value
@@ -78,8 +79,11 @@ export class NotSigned extends NotAccepted {
   override messagesRead = 0;
 }
 
-/** The node is of an earlier release. */
-export class UnknownMethod extends LedgerError {}
+export class NotTrusted extends NotAccepted {
+  constructor(detail: string) {
+    super("NODE_NOT_TRUSTED", detail);
+  }
+}
 
 export class Unconfirmed extends LedgerError {}
 
@@ -109,7 +113,7 @@ export class Rejected extends NoEffect {
   }
 }
 
-/** The own member's node refused a plain value for a private path. No other may be asked. */
+/** The own member's node, or a trusted answer, has refused a plain value. No other may be asked. */
 export class KeptOut extends Rejected {}
 
 export function hasCode(error: unknown, ...codes: Code[]): boolean {
@@ -191,7 +195,6 @@ export function fromRpc(status: StatusObject, address: string, isConnected: bool
   const text = fromNode(`${address}: ${details.replace(/\.? Resolution note:.*/s, "")}`);
   if (!isConnected && NEVER_SENT.test(details)) return new NotReached(text);
   if (CONNECTION_STATUSES.includes(status.code)) return new LedgerError("CONNECTION_LOST", text);
-  if (status.code === Status.UNIMPLEMENTED) return new UnknownMethod("BAD_REQUEST", text);
   if (status.code !== Status.RESOURCE_EXHAUSTED) return new LedgerError("BAD_REQUEST", text);
   return new LedgerError(text.includes("larger than max") ? "TOO_LARGE" : "OVERLOADED", text);
 }

@@ -4,7 +4,6 @@ import { equal, toHex } from "../core/bytes.js";
 import { fail, LedgerError } from "../core/errors.js";
 import { ConsortiumService } from "../v1/consortium_service_pb.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
-import { decodeConsortium } from "../verify/chain/consortium.js";
 import { Approvals } from "./approvals.js";
 import { LATE_MS, warn } from "./attempts.js";
 import {
@@ -107,7 +106,6 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
   const limit = session.limit({ signal: options.signal });
   try {
     await light.load();
-    await session.reporters.recall(discover);
     await checkChain(session, limit);
     await fetchHead(light, limit.atMost(FIRST_HEAD_MS));
   } catch (error) {
@@ -119,15 +117,9 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
 
 function checkChain(session: Session, limit: Limit): Promise<void> {
   return session.ask(limit, async (node, each) => {
-    const { chainId, record, protocol } = await node.call(
-      ConsortiumService.method.getConsortium,
-      {},
-      each,
-    );
+    const { chainId } = await node.call(ConsortiumService.method.getConsortium, {}, each);
     if (!equal(chainId, node.caller.chainId))
       fail("WRONG_CHAIN", `${node.address} serves ${toHex(chainId.subarray(0, 32))}`);
-    session.limits ??= decodeConsortium(record).limits;
-    session.noteProtocol(node, protocol);
   });
 }
 
@@ -196,19 +188,25 @@ export class Ledger {
 
   /**
    * Sends many transactions, in no particular order, and yields the result of each. It reads at most
-   * `window` items ahead of the results that were taken, and `timeoutMs` applies to each item.
+   * `window` items ahead of the results that were taken, and `timeoutMs` applies to each item. So
+   * does `public`, unless the item is signed already.
    *
    * To stop early, abort: every transaction that was sent then still gets a result. After a `break`,
    * those in flight may take effect unreported.
    */
   submitMany(
     items: Items,
-    options: { window?: number } & CallOptions = {},
+    options: { window?: number } & Pick<WriteOptions, "public"> & CallOptions = {},
   ): AsyncGenerator<TransactionResult, void> {
     checkCount(arguments, 2);
-    this.#session.limit(options, "window");
+    this.#session.limit(options, "window", "public");
     const { window = WINDOW, timeoutMs = this.#session.timeoutMs, signal } = options;
-    const pipeline = new Pipeline(this.#sender, positive("window", window, WINDOW_MAX), timeoutMs);
+    const pipeline = new Pipeline(
+      this.#sender,
+      positive("window", window, WINDOW_MAX),
+      timeoutMs,
+      options.public,
+    );
     return interruptible(signal, (each) => pipeline.run(items, each));
   }
 

@@ -39,6 +39,8 @@ export interface Caller {
 const TOKEN_LIFETIME_US = 60_000_000n;
 /** A token is reused for a third of its lifetime, which leaves the rest for clock skew. */
 const TOKEN_REUSE_MS = 20_000;
+/** How long a node that has failed is not preferred to others, although it is trusted. */
+export const SPARED_MS = 15_000;
 /** Not 3: a node would then send private series, which this client would misread. */
 const PROTOCOL = "2";
 
@@ -114,7 +116,7 @@ export class RemoteNode {
   readonly member: string;
   /** The height that it is known to have executed. */
   reached = 0;
-  /** Until when it is avoided, after it failed to say what is private. */
+  /** Until when it is not preferred, after it failed to take a transaction. */
   sparedUntil = 0;
   #client: grpc.Client | undefined;
   readonly #closed = new Cancellation();
@@ -316,7 +318,7 @@ export class Nodes {
   #order: RemoteNode[] = [];
   /** The size of the consortium, of which this client may know only a part. */
   #memberCount = 0;
-  /** How many members have a node. Only a certified head can show that it is just one. */
+  /** How many members have a node, by the profile and the newest certified head. */
   #membersWithNodes: number;
   /** Each node's address at the last certified head, by id. */
   #recordedAddresses = new Map<string, string>();
@@ -334,7 +336,7 @@ export class Nodes {
   ) {
     this.caller = { identity, chainId: profile.chainId };
     const ids = profile.nodes.map((node) => node.id);
-    this.#membersWithNodes = Math.max(2, new Set(ids.map(memberOf)).size);
+    this.#membersWithNodes = new Set(ids.map(memberOf)).size;
     const named = names.map(
       (name) =>
         profile.nodes.find((node) => name === node.id || name === node.address)?.id ??
@@ -369,9 +371,19 @@ export class Nodes {
     return Math.min(members, Math.max(2, faulty + 1));
   }
 
-  /** How many must agree before a sample is sent, however few this client can ask. */
-  get neededForSamples(): number {
-    return Math.min(this.#membersWithNodes, Math.max(2, Math.ceil(this.#membersWithNodes / 3)));
+  /** How many other members must agree on what is private, however few this client can ask. */
+  get enough(): number {
+    return Math.max(2, Math.floor((this.#membersWithNodes - 1) / 3) + 1);
+  }
+
+  /** Returns whether a node may see any value, and is believed about what is private. */
+  trusts(node: RemoteNode): boolean {
+    return node.isOwn || (this.profile.trust ?? []).includes(node.member);
+  }
+
+  /** Returns whether a node is trusted, and has not just failed. */
+  prefers(node: RemoteNode): boolean {
+    return this.trusts(node) && performance.now() >= node.sparedUntil;
   }
 
   /** Returns the first node that passes a test. Throws BAD_REQUEST if the client is closed. */

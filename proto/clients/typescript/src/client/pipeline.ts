@@ -33,6 +33,7 @@ export class Pipeline {
     readonly sender: Sender,
     readonly window: number,
     readonly timeoutMs: number,
+    readonly isPublic?: boolean,
   ) {}
 
   /** Yields each result when it is known. Any error comes after the results of all that was sent. */
@@ -58,7 +59,10 @@ export class Pipeline {
     let position = 0;
     for await (const item of items) {
       if (!this.#isFeeding) return;
-      const unsigned = item instanceof SignedTransaction ? item : this.sender.draft(item);
+      const unsigned =
+        item instanceof SignedTransaction
+          ? item
+          : this.sender.draft(item, { public: this.isPublic });
       this.#unsettled++;
       this.#settle(position++, unsigned, new Limit(this.timeoutMs, cancellation))
         .catch((error) => this.#stop(error))

@@ -20,16 +20,14 @@ import { TransactionBodySchema } from "../v1/transaction_pb.js";
 import { TwinService } from "../v1/twin_service_pb.js";
 import type { Value } from "../v1/value_pb.js";
 import { type Attempt, LATE_MS } from "./attempts.js";
-import { linearize } from "./disclosure.js";
 import { rejectionOf } from "./failures.js";
 import { ValueType } from "./fitting.js";
 import { RegisteredModels } from "./labels.js";
 import { Limit } from "./limit.js";
-import type { RemoteNode } from "./nodes.js";
+import { type RemoteNode, SPARED_MS } from "./nodes.js";
 import { receiptOf } from "./records.js";
 import type { Session } from "./session.js";
 import type { Deliveries, Draft, ModelChange } from "./signing.js";
-import { SPARED_MS } from "./trusted.js";
 
 const TWINS_MAX = 200_000;
 const MODELS_MAX = 256;
@@ -215,6 +213,12 @@ export class Planner {
       return undefined;
     }
   }
+}
+
+/** Waits until a node has executed all acknowledged writes. */
+async function linearize(node: RemoteNode, limit: Limit): Promise<void> {
+  const { height } = await node.call(LedgerService.method.getReadHeight, {}, limit);
+  await node.call(LedgerService.method.getHead, { minHeight: height }, limit);
 }
 
 /** Leaves most of a call's time for sending. */

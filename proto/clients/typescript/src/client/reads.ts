@@ -14,7 +14,6 @@ import { decodeHeader } from "../verify/chain/trust.js";
 import { verify } from "../verify/index.js";
 import type { CheckedClaim, Leaf, Proven } from "../verify/result.js";
 import { fields, int, stored } from "../verify/shapes.js";
-import { PrivatePaths } from "./disclosure.js";
 import { hasCode, unproven } from "./failures.js";
 import {
   blaming,
@@ -66,8 +65,6 @@ export interface Proof {
 }
 
 export class Reads {
-  readonly privatePaths = new PrivatePaths();
-
   constructor(
     readonly session: Session,
     readonly light: LightClient,
@@ -90,11 +87,9 @@ export class Reads {
 
   /** Returns a twin, or its readable part. With `complete`, no single node can omit any of that. */
   async twin(twinId: string, limit: Limit, complete = false): Promise<Twin> {
-    const twin = await (this.verifies
+    return this.verifies
       ? this.#existingTwin(twinId, limit, complete)
-      : this.#plainTwin(twinId, limit));
-    this.privatePaths.note(twin);
-    return twin;
+      : this.#plainTwin(twinId, limit);
   }
 
   async #existingTwin(twinId: string, limit: Limit, complete: boolean): Promise<Twin> {

@@ -229,11 +229,11 @@ function sectionOf(section: Section): Property["section"] {
 }
 
 /** Returns whether one path lies at, above or below the other. */
-export function overlap(one: string, other: string): boolean {
+function overlap(one: string, other: string): boolean {
   return `${one}/`.startsWith(`${other}/`) || `${other}/`.startsWith(`${one}/`);
 }
 
-export function isPublic(path: string, properties: readonly Property[]): boolean {
+function isPublic(path: string, properties: readonly Property[]): boolean {
   return properties.some((each) => overlap(path, `${each.section}/${each.path}`));
 }
 

@@ -5,18 +5,19 @@ import { fail, LedgerError } from "../core/errors.js";
 import { LedgerService, Stage, type TransactionStatus } from "../v1/ledger_service_pb.js";
 import { Attempts } from "./attempts.js";
 import { type Identity, signerTimedOut } from "./credentials.js";
-import { bodyOf, Disclosure } from "./disclosure.js";
+import { asKeptOut, bodyOf, Disclosure } from "./disclosure.js";
 import {
   Expired,
   hasCode,
   NoEffect,
   NotAccepted,
+  RETRYABLE,
   rejectionOf,
   Unconfirmed,
   unproven,
 } from "./failures.js";
 import { type CallOptions, type Limit, sleep } from "./limit.js";
-import type { RemoteNode } from "./nodes.js";
+import { type RemoteNode, SPARED_MS } from "./nodes.js";
 import { Planner } from "./planner.js";
 import { checkPlausible } from "./plausible.js";
 import type { Reads } from "./reads.js";
@@ -43,8 +44,8 @@ export interface WriteOptions extends SendOptions {
   /** All who sign. The first one's member owns new twins. Default: the client's identity. */
   authors?: readonly Identity[];
   /**
-   * Show the values to every member for ever, also those for an erased private path and samples
-   * under the name of a private property.
+   * Show the values to every member for ever. A twin that has or had private data needs it for a new
+   * property or series, an erased path, and samples under the name of a private property.
    */
   public?: boolean;
 }
@@ -71,7 +72,7 @@ export class Sender {
     readonly reads: Reads,
   ) {
     this.planner = new Planner(session);
-    this.#disclosure = new Disclosure(session, reads.privatePaths);
+    this.#disclosure = new Disclosure(session.nodes);
   }
 
   draft(operations: Operations, options: WriteOptions = {}, lifetimeMs = LIFETIME_MS): Draft {
@@ -117,11 +118,9 @@ export class Sender {
     const halfMs = limit.remainingMs / 2;
     const isLate = (node: RemoteNode) =>
       limit.remainingMs < halfMs || (this.#streams.get(node)?.silentMs ?? SILENT_MS) >= SILENT_MS;
-    const attempts = new Attempts<Receipt>(
-      this.session.nodes,
-      limit,
-      oneOfMany ? isLate : undefined,
-    );
+    const { nodes } = this.session;
+    const prefers = (node: RemoteNode) => nodes.prefers(node);
+    const attempts = new Attempts<Receipt>(nodes, limit, oneOfMany ? isLate : undefined, prefers);
     this.#calls++;
     deliveries.open++; // for a concurrent call with the same transaction, this one may yet send it
     this.planner.begin(deliveries);
@@ -135,7 +134,6 @@ export class Sender {
       return receipt;
     } catch (failure) {
       const { operations, expiresAtUs } = bodyOf(transaction);
-      this.#disclosure.forget(operations);
       this.planner.forget(operations);
       // A node that refused it may have kept it, if too few others confirmed the refusal.
       const isAborted = !(failure instanceof LedgerError) || this.session.nodes.isClosed;
@@ -171,7 +169,8 @@ export class Sender {
         const isFull = error instanceof NotAccepted && hasCode(error, "POOL_FULL", "RATE_LIMITED");
         const pause = isFull ? Math.max(error.retryAfterUs / 1000, SEND_AGAIN_MS_MIN) : 0;
         if (!oneOfMany || !isFull || pause >= limit.remainingMs) {
-          throw await this.#disclosure.failure(error, transaction, node, limit);
+          if (hasCode(error, ...RETRYABLE)) node.sparedUntil = performance.now() + SPARED_MS;
+          throw asKeptOut(error, transaction, node);
         }
         await sleep(pause, limit.signal);
       }

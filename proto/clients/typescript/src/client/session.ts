@@ -4,24 +4,14 @@ import { setMaxListeners } from "node:events";
 import { fail, LedgerError } from "../core/errors.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
 import type { Consortium } from "../verify/result.js";
-import { fields, int, stored } from "../verify/shapes.js";
 import { type Attempt, Attempts, LATE_MS, warn } from "./attempts.js";
 import { hasCode } from "./failures.js";
 import { type CallOptions, checkOptions, Limit, positive } from "./limit.js";
 import type { Nodes, RemoteNode } from "./nodes.js";
-import { Reporters } from "./reporters.js";
 
 const { getHead, getReadHeight } = LedgerService.method;
 
 export class Session {
-  /** Those at the newest certified head or, without one, as a node reports them. */
-  limits: Consortium["limits"] | undefined;
-  /** Whether the user has said that it is agreed. */
-  readonly expectsProtocol3 = (process.env.TWINLEDGER_EXPECT_PROTOCOL_3 || "0") !== "0";
-  /** The members that have ever said so. */
-  readonly reporters: Reporters;
-  /** False once it has warned. */
-  warnsOfLoneWord = true;
   /** The time of the newest certified block. */
   #blockTimeUs = 0n;
   /** A height that certainly exists. */
@@ -33,9 +23,7 @@ export class Session {
     readonly nodes: Nodes,
     readonly timeoutMs: number,
     readonly allowsImplausible = false,
-  ) {
-    this.reporters = new Reporters(nodes, !this.expectsProtocol3);
-  }
+  ) {}
 
   /** The ledger's time. Block time never decreases, so it may be ahead of every clock. */
   get nowUs(): bigint {
@@ -59,18 +47,11 @@ export class Session {
     return new Limit(positive("timeoutMs", timeoutMs ?? this.timeoutMs), signal);
   }
 
-  /** Takes the time, the limits and the nodes from a certified head. */
-  adopt(height: number, timeUs: bigint, { limits, members }: Consortium): void {
-    [this.limits, this.#blockTimeUs] = [limits, timeUs];
+  /** Takes the time and the nodes from a certified head. */
+  adopt(height: number, timeUs: bigint, { members }: Consortium): void {
+    this.#blockTimeUs = timeUs;
     this.#provenHeight = Math.max(this.#provenHeight, height);
     this.nodes.adopt(height, members);
-  }
-
-  /** Takes a node's record of the protocol. */
-  noteProtocol(node: RemoteNode, record: Uint8Array): void {
-    if (record.length === 0) return;
-    const { before, version } = stored(record, fields({ before: int, version: int }), "a protocol");
-    if (before >= 3 || version >= 3) this.reporters.add(node.member);
   }
 
   /** Records that a node has executed a height, and that this client saw it. */

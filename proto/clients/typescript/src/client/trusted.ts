@@ -1,110 +1,110 @@
 /**
- * Asks the questions that decide whether a recipient gets a sample. An answer is the word of the own
- * member's node, or else of so many members that one of them is honest.
+ * Asks the questions whose answers decide who gets a value.
  *
- * Public samples must get through a single node, though, so the recipient's lone word can count.
- * So does that of the only member with nodes, which could withhold the heads that show later ones.
+ * An answer is the word of a trusted node, or else of so many members that one of them is honest. A
+ * node is trusted if it belongs to the client's own member, or to one that the profile names under
+ * `trust`. No answer is remembered, since a path can turn private at any time. Concurrent calls
+ * share a question instead.
  */
 
-import { fail } from "../core/errors.js";
-import { ConsortiumService } from "../v1/consortium_service_pb.js";
-import { type Attempt, LATE_MS, warn } from "./attempts.js";
-import { NotSigned } from "./failures.js";
-import type { Limit } from "./limit.js";
-import type { RemoteNode } from "./nodes.js";
-import type { Session } from "./session.js";
+import { LedgerError } from "../core/errors.js";
+import { LedgerService, type PathStatus } from "../v1/ledger_service_pb.js";
+import { type Attempt, LATE_MS } from "./attempts.js";
+import { NotTrusted, unproven } from "./failures.js";
+import { Cancellation, Limit } from "./limit.js";
+import type { Nodes, RemoteNode } from "./nodes.js";
+import type { TwinPath } from "./plain-values.js";
 
-/** How long a node is avoided after it failed to answer. */
-export const SPARED_MS = 15_000;
+const PATHS_AT_ONCE = 500;
 const TOO_FEW =
-  "too few members' nodes agree on who may get the samples; " +
-  "this client needs your member's node, or those of several others";
-const LONE_WORD =
-  "which series are private, and could lie to get their samples. " +
-  "Reach your member's node, or set TWINLEDGER_EXPECT_PROTOCOL_3=1 to refuse such writes.";
+  "your member's node does not answer, and too few other members agree on what is private. " +
+  "Try again when more nodes are up, or name a member that may see all your values at the top " +
+  'of the profile: trust = ["MEMBER"]';
 
-/** Returns the answer that counts. Two answers agree if their JSON is the same. */
+/**
+ * Asks all nodes at once, and returns the first answer that counts. Two answers agree if their JSON
+ * is the same. If none counts, the recipient's own error says most.
+ */
 export async function trustedAnswer<T>(
-  session: Session,
+  nodes: Nodes,
   recipient: RemoteNode,
   limit: Limit,
   attempt: Attempt<T>,
 ): Promise<T> {
-  const own = ownNode(session);
-  const enough = Math.max(session.nodes.neededForSamples, session.expectsProtocol3 ? 2 : 1);
-  const rest = session.nodes.all.filter((node) => node !== recipient && node !== own);
-  const spared = rest.filter(isSpared);
-  const others = [recipient, ...rest.filter((node) => !spared.includes(node))];
-  const replies = new Map<RemoteNode, Promise<T>>();
-  const votes = new Map<string, Set<string>>();
-  const ask = async (node: RemoteNode) => {
-    const ms = node.isOwn ? LATE_MS / 2 : Math.min(LATE_MS, session.timeoutMs / 5);
-    const each = limit.atMost(node === recipient || isSpared(node) ? LATE_MS * 2 : ms);
-    const asking = attempt(node, each);
-    replies.set(node, asking);
-    const [reply] = await Promise.allSettled([asking, learnProtocol(session, node, each)]);
-    limit.signal?.throwIfAborted();
-    if (reply.status === "rejected") {
-      if (reply.reason instanceof NotSigned || !limit.remainingMs) throw reply.reason;
-      node.sparedUntil = performance.now() + SPARED_MS;
-      return undefined;
-    }
-    node.sparedUntil = 0;
-    const substance = JSON.stringify([reply.value]);
-    const members = votes.getOrInsert(substance, new Set()).add(node.member);
-    if (!node.isOwn && enough === 1) warnOfLoneWord(session, [node.member]);
-    return node.isOwn || members.size >= enough ? reply : undefined;
-  };
-  for (const group of [own ? [own] : [], others.slice(0, enough), others.slice(enough), spared]) {
-    if (group === spared && takesLoneWord(session, recipient, [...votes.values()])) {
-      const lone = (await replies.get(recipient)) as T;
-      const [agreeing = []] = votes.values();
-      warnOfLoneWord(session, [...agreeing].sort());
-      // Silent nodes make the recipient look late. The next write must not start at them.
-      for (const node of session.nodes.all.filter(isSpared)) session.nodes.demote(node);
-      return lone;
-    }
-    const trusted = (await Promise.all(group.map(ask))).find(Boolean);
-    if (trusted) return trusted.value;
+  const { enough, members } = nodes;
+  if (members < enough && !nodes.all.some((node) => nodes.trusts(node))) {
+    throw new NotTrusted(`${enough} members must agree, and this client can ask only ${members}`);
   }
-  await replies.get(recipient); // its own error says more
-  return fail("CONNECTION_LOST", TOO_FEW);
+  const cancellation = new Cancellation(limit.signal);
+  const votes = new Map<string, Set<string>>();
+  const tooFew = new LedgerError("CONNECTION_LOST", TOO_FEW);
+  const ask = async (node: RemoteNode) => {
+    const answer = await attempt(node, limit.atMost(2 * LATE_MS, cancellation));
+    node.sparedUntil = 0;
+    const agreeing = votes.getOrInsert(JSON.stringify(answer), new Set()).add(node.member);
+    if (nodes.trusts(node) || agreeing.size >= enough) return answer;
+    throw tooFew;
+  };
+  const asked = nodes.all;
+  try {
+    return await Promise.any(asked.map(ask));
+  } catch (failures) {
+    throw (failures as AggregateError).errors[asked.indexOf(recipient)] ?? tooFew;
+  } finally {
+    cancellation.abort();
+  }
 }
 
-/**
- * Returns whether too few votes are enough. They must agree. And either nobody has ever told of
- * protocol 3, or only the recipient's member has, and no other answers. Refusing would then protect
- * nothing: that member could have denied the protocol from the start.
- */
-function takesLoneWord(session: Session, recipient: RemoteNode, votes: Set<string>[]): boolean {
-  const reporting = [...session.reporters.members];
-  const isAlone = [...reporting, ...(votes[0] ?? [])].every((it) => it === recipient.member);
-  return !session.expectsProtocol3 && votes.length <= 1 && (reporting.length === 0 || isAlone);
+interface Question {
+  /** By `keyOf`, as the answer is. */
+  readonly paths: Map<string, TwinPath>;
+  readonly answer: Promise<Map<string, PathStatus>>;
 }
 
-/** Warns once, also if the members deny protocol 3, or that others have nodes: they could be lying. */
-function warnOfLoneWord(session: Session, members: string[]): void {
-  if (!session.warnsOfLoneWord) return;
-  session.warnsOfLoneWord = false;
-  warn(`only ${members.join(" and ")} ${members.length > 1 ? "say" : "says"} ${LONE_WORD}`);
+/** Asks which paths are public. The question has no value. */
+export class PathChecks {
+  /** For each recipient the question that has not begun, which concurrent calls join. */
+  readonly #next = new Map<RemoteNode, Question>();
+
+  constructor(readonly nodes: Nodes) {}
+
+  /** Returns the status of each path by a trusted answer. */
+  async statuses(recipient: RemoteNode, paths: readonly TwinPath[], limit: Limit) {
+    const question = this.#next.getOrInsertComputed(recipient, () => {
+      const joined = new Map<string, TwinPath>();
+      const answer = new Promise(setImmediate).then(() => this.#ask(recipient, joined));
+      return { paths: joined, answer };
+    });
+    for (const path of paths) question.paths.set(keyOf(path), path);
+    const timedOut = () => new LedgerError("CONNECTION_LOST", TOO_FEW);
+    const answer = await limit.race(question.answer, timedOut);
+    return paths.map((path) => answer.get(keyOf(path)));
+  }
+
+  async #ask(recipient: RemoteNode, paths: Map<string, TwinPath>) {
+    this.#next.delete(recipient);
+    const statuses = new Map<string, PathStatus>();
+    const left = [...paths.values()];
+    while (left.length) {
+      const page = left.splice(0, PATHS_AT_ONCE);
+      const limit = new Limit(Number.POSITIVE_INFINITY, this.nodes.closed);
+      const answer = await trustedAnswer(this.nodes, recipient, limit, checkPaths(page));
+      for (const [index, path] of page.entries()) statuses.set(keyOf(path), answer[index] ?? 0);
+    }
+    return statuses;
+  }
 }
 
-/** Returns whether a node reports protocol 3, or that is more than one other member's claim. */
-export async function learnProtocol(session: Session, node: RemoteNode, limit: Limit) {
-  const { members } = session.reporters;
-  const [own = ""] = session.nodes.caller.identity.name.split("/");
-  const isKnown = members.size > 1 || members.has(node.member) || members.has(own);
-  if (isKnown || session.expectsProtocol3) return true;
-  const { protocol } = await node.call(ConsortiumService.method.getConsortium, {}, limit);
-  session.noteProtocol(node, protocol);
-  return members.has(node.member);
+function checkPaths(page: readonly TwinPath[]): Attempt<PathStatus[]> {
+  const twins = page.map(({ twinId, path, newModel }) => ({ twinId, paths: [path], newModel }));
+  return async (node, limit) => {
+    const { statuses } = await node.call(LedgerService.method.checkPaths, { twins }, limit);
+    if (statuses.length !== page.length)
+      throw unproven(`${node.address} answered about other paths`);
+    return statuses;
+  };
 }
 
-/** Returns a node of the own member that has not just failed to answer. */
-export function ownNode(session: Session): RemoteNode | undefined {
-  return session.nodes.first((node) => node.isOwn && !isSpared(node));
-}
-
-function isSpared(node: RemoteNode): boolean {
-  return performance.now() < node.sparedUntil;
+function keyOf({ twinId, path, newModel }: TwinPath): string {
+  return JSON.stringify([twinId, path, newModel]);
 }

@@ -150,7 +150,6 @@ export class Twins {
     checkObject(options);
     const { authors, certified, timeoutMs, signal, public: isPublic, ...rest } = options;
     const operation = build(rest);
-    if (!isPublic) this.#reads.privatePaths.check(operation);
     const sending = { authors, certified, timeoutMs, signal, public: isPublic };
     return this.#sender.submit(operation, sending);
   }
