@@ -47,6 +47,16 @@ def test_a_zone_must_be_an_iana_name(tmp_path, zone):
     assert "IANA name" in fault(tmp_path, f"zone = {zone}\n{PROFILE.to_toml()}")
 
 
+@pytest.mark.parametrize("trust", ['"maker"', "[1]", '[["maker"]]', "true", "{maker = true}"])
+def test_trust_must_be_a_list_of_members(tmp_path, trust):
+    assert "list of members" in fault(tmp_path, f"trust = {trust}\n{PROFILE.to_toml()}")
+
+
+def test_a_text_is_no_trust_although_it_contains_the_name_of_a_member():
+    with refused(Code.BAD_REQUEST, "trust"):
+        replace(PROFILE, trust="maker-of-pumps")
+
+
 def test_the_key_path_of_a_profile_is_relative_to_the_profile(tmp_path):
     replace(PROFILE, key=Path("gateway.key")).save(tmp_path / "profile.toml")
     assert Profile.load(tmp_path / "profile.toml").key == tmp_path / "gateway.key"
