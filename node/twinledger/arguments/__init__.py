@@ -9,4 +9,5 @@ the start of every command, and a plain type checker lacks the stricter rules of
 
 Read in this order: ``checking`` (the decorators), then ``forms`` (what each annotation accepts)
 and ``names`` (the annotations that turn a plant's own names into ids and paths).
+``forks`` refuses the calls of a forked process, which could never end.
 """

@@ -5,6 +5,7 @@ import inspect
 from collections.abc import Callable
 from typing import Any, cast
 
+from twinledger.arguments.forks import forked, is_forked, refuse_if_forked
 from twinledger.arguments.forms import Check, MismatchError, check_of
 from twinledger.ledger.errors import LedgerError, invariant
 
@@ -14,7 +15,8 @@ def checked[**Parameters, Result](
 ) -> Callable[Parameters, Result]:
     """Decorates a function so that it checks its arguments against their annotations.
 
-    A missing or unknown argument remains Python's own TypeError.
+    A missing or unknown argument remains Python's own TypeError. Every public call of the SDK
+    passes here, so this is also where a forked process is refused anything that it would wait for.
 
     Raises:
         LedgerError: BAD_REQUEST, or BAD_VALUE for a time without a time zone. It names the function
@@ -24,9 +26,13 @@ def checked[**Parameters, Result](
     signature = functools.cache(lambda: _Signature(function))
 
     def call(*args: Any, **kwargs: Any) -> Any:
-        return function(*signature().check(args, kwargs), **kwargs)
+        result = function(*signature().check(args, kwargs), **kwargs)
+        if is_forked() and inspect.isasyncgen(result):
+            raise forked()
+        return result
 
     async def call_when_awaited(*args: Any, **kwargs: Any) -> Any:
+        refuse_if_forked()
         running: Any = function(*signature().check(args, kwargs), **kwargs)
         return await running
 

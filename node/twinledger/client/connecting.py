@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from twinledger.arguments.checking import checked
+from twinledger.arguments.forks import is_forked, refuse_if_forked
 from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.all_members import ask_all
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
@@ -166,6 +167,7 @@ class _Connector:
         self._light = LightClient(session, self._update_trust)
 
     async def __aenter__(self) -> Ledger:
+        refuse_if_forked()
         try:
             return await self._connected()
         except BaseException:
@@ -266,6 +268,8 @@ class _Connector:
 
     async def close(self) -> None:
         """Saves the newest head if possible, and closes the connections."""
+        if is_forked():  # the connections and the head's file are the parent's
+            return
         if self._refreshing is not None:
             await cancel_and_wait(self._refreshing)
         await cancel_and_wait(*self._session.tasks)

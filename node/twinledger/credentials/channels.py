@@ -10,6 +10,7 @@ from urllib.parse import quote
 import grpc
 import grpc.aio
 
+from twinledger.arguments.forks import noted
 from twinledger.credentials.certificate_bytes import to_pem, usual_host_name
 from twinledger.files import platform
 from twinledger.ledger.deferred import deferred
@@ -101,13 +102,13 @@ def open_channel(
     target = f"dns:///{quote(address, safe=':')}"
     options = (*_OPTIONS, ("grpc.max_receive_message_length", answer_bytes_max))
     if certificate is None:
-        return grpc.aio.insecure_channel(target, options=options)
+        return noted(grpc.aio.insecure_channel(target, options=options))
     host = usual_host_name(certificate) or certificates.host_names(certificate)[0]
     name = ("grpc.ssl_target_name_override", host)
     presented = (own.key, to_pem(own.certificate)) if own else (None, None)
     # Always pass a root certificate: without one gRPC trusts every public authority.
     credentials = grpc.ssl_channel_credentials(to_pem(certificate), *presented)
-    return grpc.aio.secure_channel(target, credentials, options=(*options, name))
+    return noted(grpc.aio.secure_channel(target, credentials, options=(*options, name)))
 
 
 async def is_connected(channel: grpc.aio.Channel) -> bool:

@@ -487,6 +487,11 @@ def termination_signals() -> list[int]:
     return [each for each in signal.Signals if each.name in ("SIGTERM", "SIGHUP")]
 
 
+def signal_this_process(number: int) -> None:
+    """Sends a signal from any thread, so that it interrupts a wait of the main thread."""
+    os.kill(os.getpid(), number)  # Windows ends the process at once
+
+
 def limit_memory(size: int) -> None:
     """On Linux, limits this process's data to some bytes, and has a crash leave no core file."""
     if sys.platform != "win32" and is_linux():

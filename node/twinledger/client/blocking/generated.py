@@ -133,7 +133,7 @@ class SyncBatcher:
         return self
 
     def __exit__(self, *exception: object) -> None:
-        self._thread.run(self._async.__aexit__(*exception))
+        self._thread.leave(self._async, *exception)
 
     @property
     def waiting(self) -> int:

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import os
 import sys
 import threading
 import time
@@ -11,6 +12,7 @@ from contextlib import AbstractAsyncContextManager, ExitStack, closing, contextm
 from itertools import islice
 from typing import Any, Final, NoReturn, Self, cast
 
+from twinledger.arguments.forks import forked
 from twinledger.client.connection.failures import cancel_and_wait, client_closed
 from twinledger.client.connection.warning import from_this_line
 from twinledger.client.delivery.pipeline import Pipeline
@@ -60,11 +62,14 @@ class LoopThread:
         """The tasks in which threads wait for a stream's next item."""
         self._calls: set[Future[Any]] = set()
         self._is_closed = False
+        self._process_id = os.getpid()
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
+        if self._is_inherited:
+            return
         self._is_closed = True
         for call in self._calls.copy():  # other threads would wait for a loop that has stopped
             call.cancel()
@@ -73,9 +78,16 @@ class LoopThread:
             self._thread.join()
 
     @property
+    def _is_inherited(self) -> bool:
+        """Whether this is a forked process. The thread and all its work stay with the parent."""
+        return os.getpid() != self._process_id
+
+    @property
     def _is_reachable(self) -> bool:
         """Whether waiting for the loop can end. A finalizer may run in its thread, or after it."""
-        return not sys.is_finalizing() and threading.get_ident() != self._thread.ident
+        if self._is_inherited or sys.is_finalizing():
+            return False
+        return threading.get_ident() != self._thread.ident
 
     @contextmanager
     def enter[Result](self, context: AbstractAsyncContextManager[Result]) -> Iterator[Result]:
@@ -89,6 +101,11 @@ class LoopThread:
                     self.run(self._close_streams())
                 finally:
                     self.run(context.__aexit__(None, None, None))
+
+    def leave(self, context: AbstractAsyncContextManager[Any], *exception: Any) -> None:
+        """Leaves a context that was entered with `run`, unless a parent process entered it."""
+        if not self._is_inherited:
+            self.run(context.__aexit__(*exception))
 
     async def _close_streams(self) -> None:
         """Closes the streams that callers left unfinished, while their connections are open."""
@@ -105,6 +122,8 @@ class LoopThread:
                 awaitable.close()
             if self._is_closed:
                 raise client_closed()
+            if self._is_inherited:
+                raise forked()
             raise LedgerError(Code.BAD_REQUEST, "a callback or finalizer cannot use its client")
         with from_this_line():
             future = asyncio.run_coroutine_threadsafe(_awaited(awaitable), self._loop)

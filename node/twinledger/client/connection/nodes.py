@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import grpc.aio
 
+from twinledger.arguments.forks import refuse_if_forked
 from twinledger.client.connection.failures import cancel_and_wait, client_closed
 from twinledger.client.connection.read_stream import ReadStream
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
@@ -172,6 +173,7 @@ class Nodes:
 
     def __init__(self, endpoints: Iterable[Endpoint], tokens: ReadTokens) -> None:
         """`endpoints` are in the order they are tried."""
+        refuse_if_forked()
         self._endpoints = list(dict.fromkeys(endpoints))
         if not self._endpoints:
             raise LedgerError(Code.BAD_REQUEST, "a client needs the address of at least one node")
@@ -217,9 +219,10 @@ class Nodes:
         others.
 
         Raises:
-            LedgerError: BAD_REQUEST if the client is closed; BAD_CERTIFICATE if no node has a
-                usable certificate.
+            LedgerError: BAD_REQUEST if the client is closed or the process was forked;
+                BAD_CERTIFICATE if no node has a usable certificate.
         """
+        refuse_if_forked()
         if self._closed:
             raise client_closed()
         for endpoint in self._endpoints:
@@ -322,6 +325,7 @@ class Nodes:
 
     def by_address(self) -> list[list[RemoteNode]]:
         """Returns the nodes grouped by address, one for each endpoint, in the order tried."""
+        refuse_if_forked()
         groups: dict[str, list[RemoteNode]] = {address: [] for address in self.addresses}
         for endpoint in self._endpoints:
             with suppress(LedgerError):  # BAD_CERTIFICATE

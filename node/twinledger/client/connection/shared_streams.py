@@ -307,3 +307,4 @@ class SharedStreams:
         for stream in self._running.values():
             stream.end()  # its task may not have started
         await cancel_and_wait(*self._running)
+        self._newest.clear()  # a channel that stays referenced makes gRPC unusable after a fork

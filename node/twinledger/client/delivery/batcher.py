@@ -14,12 +14,14 @@ from contextlib import suppress
 from typing import Final, Self
 
 from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forks import is_forked
 from twinledger.arguments.forms import Time
 from twinledger.arguments.names import PathName, TwinName
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning
-from twinledger.client.delivery.recording import Recorder, Unrecorded
+from twinledger.client.delivery.ending import PROGRAM, OpenBatcher
+from twinledger.client.delivery.recording import Recorder, RecordingError, Unrecorded
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import AS_BOUND, Privacy
 from twinledger.client.samples import Pairs, Samples, checked_samples, sample_of, samples_by_series
@@ -51,6 +53,9 @@ class Batcher:
     `RecordingError` with the samples that have failed since the previous call. A rejected sample,
     series or twin does not stop the others. Any other failure stops the batcher: it then hands back
     whatever it gets, since sending that would break the order.
+
+    If the program ends while it is open, also by SIGTERM, it sends what it holds. If it cannot, the
+    program prints how many samples are lost, and exits with 1.
     """
 
     def __init__(
@@ -83,6 +88,8 @@ class Batcher:
         self._full_since: float | None = None
         self._slowed_seconds, self._slowed_seconds_max = 0.0, _SLOWED_SECONDS
         self._may_advise = _LONG_WAIT_SECONDS < max_age_seconds < math.inf and not privacy.is_asked
+        self._registration: OpenBatcher | None = None
+        PROGRAM.watch()  # here, because a blocking batcher is entered in another thread
 
     @property
     def waiting(self) -> int:
@@ -102,10 +109,15 @@ class Batcher:
             self._task = asyncio.create_task(self._run())
         self._task.add_done_callback(self._note_end)
         self._is_open = True
+        loop = asyncio.get_running_loop()
+        self._registration = OpenBatcher(loop, self._send_all, lambda: self.waiting, self._unheard)
+        PROGRAM.batchers.add(self._registration)
         return self
 
     async def __aexit__(self, *_: object) -> None:
         self._is_open = False
+        if is_forked():  # the samples are the parent's
+            return
         try:
             await self.flush()
         finally:
@@ -120,6 +132,8 @@ class Batcher:
             RecordingError: earlier samples have failed. This one was added all the same.
             LedgerError: this sample is not valid, and was not added.
         """
+        if PROGRAM.is_terminating:
+            await _until_the_process_dies()
         self._require_open()
         try:
             time_us, checked = sample_of(self._now_us() if at is None else at, value)
@@ -136,6 +150,8 @@ class Batcher:
 
     async def record(self, twin_id: TwinName, samples: Mapping[PathName, Pairs]) -> None:
         """Adds many samples, given as for `twins.record`, all or none. Otherwise it is as `add`."""
+        if PROGRAM.is_terminating:
+            await _until_the_process_dies()
         self._require_open()
         by_series = samples_by_series(samples)
         self._recorder.check(twin_id, by_series)
@@ -152,13 +168,23 @@ class Batcher:
         Raises:
             RecordingError: some of them are not.
         """
+        await self._send_all()
+        try:
+            self._raise_failures()
+        finally:
+            if not self._is_open and self._registration is not None:
+                PROGRAM.batchers.discard(self._registration)
+
+    async def _send_all(self) -> None:
         added = self._added
         if added > self._taken:
             self._send_by(-math.inf)
-        await self._wait_until(lambda: self._settled >= added)
+        await self._wait_for(lambda: self._settled >= added)
 
     def _require_open(self) -> None:
         refuse_if_asking("a batcher sends many transactions")
+        if PROGRAM.has_exited:
+            raise LedgerError(Code.BAD_REQUEST, "the program has ended, and its batchers with it")
         if not self._is_open:
             detail = "a batcher takes samples only within its `with` or `async with` block"
             raise LedgerError(Code.BAD_REQUEST, detail)
@@ -221,20 +247,38 @@ class Batcher:
 
     async def _wait_until(self, condition: Callable[[], bool]) -> None:
         """Waits for a condition, and then raises for any samples that have failed."""
+        await self._wait_for(condition)
+        self._raise_failures()
+
+    async def _wait_for(self, condition: Callable[[], bool]) -> None:
         while not (self._stopped or condition()):
             self._wake_callers.clear()
             await self._wake_callers.wait()
-        if self._stopped and self._settled < self._added:
-            unsent = [
-                Unrecorded(twin_id, series, samples, self._stopped)
-                for twin_id, of_twin in self._buffer.items()
-                for series, samples in of_twin.items()
-                if samples
-            ]
-            self._buffer, self._taken, self._settled = {}, self._added, self._added
-            raise self._recorder.give_up(self._stopped, unsent) from self._stopped
+
+    def _raise_failures(self) -> None:
+        if self._stopped and self.waiting:
+            raise self._give_up(self._stopped) from self._stopped
         if error := self._recorder.rejections():
             raise error
+
+    def _give_up(self, reason: LedgerError) -> RecordingError:
+        unsent = [
+            Unrecorded(twin_id, series, samples, reason)
+            for twin_id, of_twin in self._buffer.items()
+            for series, samples in of_twin.items()
+            if samples
+        ]
+        self._buffer, self._taken, self._settled = {}, self._added, self._added
+        return self._recorder.give_up(reason, unsent)
+
+    def _unheard(self) -> RecordingError | None:
+        """At the program's end, returns the error for all samples that no call has raised for."""
+        if not self.waiting:
+            return self._recorder.rejections()
+        unsent = LedgerError(
+            Code.BAD_REQUEST, "they were not sent in time; close the batcher first"
+        )
+        return self._give_up(self._stopped or unsent)
 
     async def _run(self) -> None:
         while True:
@@ -259,7 +303,10 @@ class Batcher:
     def _note_end(self, task: asyncio.Task[None]) -> None:
         self._slowed_seconds, self._full_since = self.slowed_seconds, None
         error = None if task.cancelled() else task.exception()
-        if error is None:
+        if error is None and self._is_open:
+            detail = "the batcher's client or event loop was closed before the batcher"
+            self._stopped = LedgerError(Code.BAD_REQUEST, detail)
+        elif error is None:
             self._stopped = LedgerError(Code.BAD_REQUEST, "the batcher's last flush was cancelled")
         elif isinstance(error, LedgerError):
             self._stopped = error
@@ -269,3 +316,8 @@ class Batcher:
             self._stopped = LedgerError(Code.INTERNAL, repr(error))
             self._stopped.__cause__ = error
         self._wake_callers.set()
+
+
+async def _until_the_process_dies() -> None:
+    """A sample that was taken now would be lost, and an error would disturb the last send."""
+    await asyncio.Event().wait()
