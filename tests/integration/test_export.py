@@ -36,7 +36,7 @@ from twinledger.client import operations as op
 from twinledger.client.exporting import sample_windows
 from twinledger.client.reading.past import Past
 from twinledger.exchange.archive.reading import read_archive
-from twinledger.exchange.records import Loss, TwinEntry
+from twinledger.exchange.records import RightEntry, TwinEntry
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 KEPT = 6
@@ -77,7 +77,7 @@ class World:
         return asyncio.run(connected())
 
     def export(self, path: Path, who: str = "admin", **options: Any) -> Export:
-        options = {"prefix": "site-", "samples": True, "history": True} | options
+        options = {"prefix": "site-", "samples": True, "history": True, "private": False} | options
         return self.ask(lambda ledger: ledger.export(path, **options), who)
 
     def write(self, *transactions: op.Operation) -> None:
@@ -166,9 +166,6 @@ def test_an_archive_holds_the_public_state_and_counts_the_rest(
     result = world.export(path := tmp_path / "site.zip")
     assert (result.models, result.twins, result.relationships, result.samples) == (2, 4, 2, 7)
     assert left_out(result) == {
-        "read_restrictions": 2,
-        "access_rules": 3,
-        "sign_offs": 1,
         "private_values": 1,
         "files": 1,
         "commands": 1,
@@ -187,9 +184,11 @@ def test_an_archive_holds_the_public_state_and_counts_the_rest(
     pump = next(it for it in records if isinstance(it, TwinEntry) and it.id == "site-pump")
     assert repr(pump.reported) == repr(dict(sorted((VALUES | {"margin": "classified"}).items())))
     assert lines(path, "twins.jsonl")[0]["name"] == "site-Kühler 1"
-    (opened,) = [it for it in records if isinstance(it, Loss) and "restrict reading" in it.what]
-    assert opened.number == 2
-    assert "can read all of each" in opened.what
+    rights = [(it.twin, it.right.path) for it in records if isinstance(it, RightEntry)]
+    assert rights == [
+        *[("site-pump", path) for path in ("reported/margin", "telemetry/wear")],
+        *[("site-vault", "")] * 2,
+    ]
 
 
 def test_a_history_has_authors_and_times_but_no_samples(world: World, tmp_path: Path) -> None:
@@ -207,8 +206,6 @@ def test_nothing_hidden_is_exported_or_counted(world: World, tmp_path: Path) -> 
     result = world.export(path := tmp_path / "site.zip", "some")
     assert (result.twins, result.relationships, result.samples) == (3, 1, 6)
     assert left_out(result) == {
-        "read_restrictions": 1,
-        "access_rules": 2,
         "private_values": 1,
         "owners": 3,
         "partial_twins": 1,
@@ -216,7 +213,11 @@ def test_nothing_hidden_is_exported_or_counted(world: World, tmp_path: Path) -> 
         "outside_successors": 1,
         "partial_histories": 3,
     }
-    text = "".join(members(path).values())
+    files = members(path)
+    denials = [json.loads(each) for each in files.pop("rights.jsonl").splitlines()]
+    assert {each["subject"] for each in denials} == {"identity:utility/some"}  # it sees its own
+    assert {each["twin"] for each in denials} == {"site-pump"}
+    text = "".join(files.values())
     assert [
         it for it in ("vault", "classified", "margin", "wear", "confidential") if it in text
     ] == []
@@ -335,7 +336,9 @@ def test_a_cancelled_export_leaves_the_earlier_file(
             if "samples" in stage:
                 task.cancel()
 
-        task = asyncio.create_task(ledger.export(path, samples=True, force=True, progress=cancel))
+        task = asyncio.create_task(
+            ledger.export(path, samples=True, private=False, force=True, progress=cancel)
+        )
         with pytest.raises(asyncio.CancelledError):
             await task
 
@@ -352,16 +355,20 @@ def run(world: World, folder: Path, *words: object) -> Result:
 
 
 def test_the_command_says_what_it_wrote_and_left_out(world: World, tmp_path: Path) -> None:
-    world.ask(lambda ledger: ledger.rules.add('rule r for twin "elsewhere" require a < 1'))
-    options = "--prefix", "site-", "--explain"
+    world.ask(lambda ledger: ledger.rules.add('rule r for twin "elsewhere" require reported.a < 1'))
+    options = "--prefix", "site-", "--explain", "--no-private"
     text = run(world, tmp_path, path := tmp_path / "site.zip", *options).stdout
-    assert f"Wrote {path}: 2 models, 4 twins, 2 relationships\n" in text
-    assert "  samples: 7 (add --samples to export them)" in text
+    assert f"Wrote {path}: 2 models, 4 twins, 2 relationships, 7 samples, 4 rights\n" in text
+    assert "  private values: 1 (an archive with --private has those that you may read)" in text
     assert "  rules: 1 " in text
     assert "Authors and proofs stay with the old chain." in text
     again = run(world, tmp_path, path)
     assert (again.exit_code, "add --force" in again.stderr) == (1, True)
-    answer = json.loads(run(world, tmp_path, path, "--force", "--json", "--unverified").stdout)
+    undecided = run(world, tmp_path, path, "--force")
+    assert (undecided.exit_code, "--no-private" in undecided.stderr) == (1, True)
+    choices = "--force", "--json", "--unverified", "--private", "--no-samples"
+    answer = json.loads(run(world, tmp_path, path, *choices).stdout)
+    assert (answer["samples"], answer["private_values"], answer["files"]) == (0, 1, 1)
     assert (answer["format"], answer["models"], answer["proven"]) == ("archive", 3, False)
     assert f"certified height {answer['height']}," in text
 

@@ -533,7 +533,8 @@ class Ledger:
         *,
         format: str = "",  # noqa: A002 - named like the option
         prefix: TwinPrefix = "",
-        samples: bool = False,
+        samples: bool | None = None,
+        private: bool | None = None,
         history: bool = False,
         force: bool = False,
         progress: ExportProgress | None = None,
@@ -548,7 +549,9 @@ class Ledger:
             format: `archive`, `azure`, `xlsx` or `csv`, where by default the name's ending decides;
                 or `epcis` or `fhir`.
             prefix: Only twins whose ids begin with this, and only their models.
-            samples: Whether to add all samples.
+            samples: Whether to add all samples. By default an archive has them, and tables do not.
+            private: Whether to add, in clear, the private values, files and samples that this
+                identity may read and the format holds. If there are any, it must be given.
             history: Whether to add all updates, which only an archive holds.
             force: Whether to replace an existing file.
             progress: Called in the event loop with a stage, the number done, and the total or 0.
@@ -566,6 +569,7 @@ class Ledger:
             format_name=format,
             prefix=prefix,
             samples=samples,
+            private=private,
             history=history,
             force=force,
             progress=progress,

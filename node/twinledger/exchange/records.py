@@ -10,8 +10,10 @@ from enum import StrEnum, auto
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from twinledger.exchange.temporary import TemporaryFolder
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import LedgerError
+from twinledger.twins.access_rules import Rule, SignOff
 
 
 def advising(text: str, options: str, code: str = "", weight: Weight = Weight.STOP) -> Finding:
@@ -244,6 +246,51 @@ class EarlierModels(NamedTuple):
     is_exact: bool = True
 
 
+class RightEntry(NamedTuple):
+    """A right or a sign-off that a ledger had.
+
+    Attributes:
+        position: Where it stands.
+        twin: The id of its twin; empty for a fleet right.
+        model: The model of a fleet right; otherwise empty.
+        owner: The member that owned the twin or the fleet.
+        right: Its terms.
+    """
+
+    position: Position
+    twin: str
+    model: str
+    owner: str
+    right: Rule | SignOff
+
+
+@dataclass(frozen=True, slots=True)
+class PrivateEntry:
+    """A private value or a file that a ledger had. It must not become public.
+
+    Attributes:
+        position: Where it stands.
+        twin: The id of its twin.
+        path: ``reported/PATH``, ``desired/PATH`` or ``file/NAME``.
+        readers: The subjects that could read it.
+        value: A private property's value.
+        file: A copy of a file's bytes.
+        media_type: That file's type.
+        name: Its original name.
+        folder: The folder of the copy, which lasts while an entry refers to it.
+    """
+
+    position: Position
+    twin: str
+    path: str
+    readers: tuple[str, ...]
+    value: Any = field(default=None, repr=False)
+    file: Path | None = None
+    media_type: str = field(default="", repr=False)
+    name: str = field(default="", repr=False)
+    folder: TemporaryFolder | None = field(default=None, repr=False)
+
+
 class Refusal(NamedTuple):
     """A part of a file that cannot be imported. The rest of the file can.
 
@@ -392,6 +439,8 @@ Record: TypeAlias = (
     | RelationshipEntry
     | SampleRun
     | EarlierModels
+    | RightEntry
+    | PrivateEntry
     | Refusal
     | Loss
     | Gaps

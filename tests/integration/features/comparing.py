@@ -278,11 +278,14 @@ class Comparison:
             return None
         steps.doing, steps.touched = f"{member} exports, and another ledger imports", []
         path = self.companies.folder / f"export-{steps.number}.zip"
-        self.companies.client(member).export(path, prefix="box-", samples=True, history=True)
+        self.companies.client(member).export(path, prefix="box-", history=True, private=True)
         assert not values_of_file(path) & self._secrets(member)
         with TestLedger(["maker", "rival"], protocol=3) as copy:
             copy.advance_to(self.companies.ledger.now)
-            copy.client("maker").imports.load(path)
+            imports = copy.client("maker").imports
+            plan = imports.plan(path, skip_refused=True)  # the rights name other members
+            assert all("rights.jsonl" in each.example for each in plan.refusals), plan.refusals
+            imports.run(plan)
             for twin in steps.twins:
                 for name, series in twin.series.items():
                     self._require_copy(copy, twin.id, name, series, member)

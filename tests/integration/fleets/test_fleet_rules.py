@@ -145,12 +145,12 @@ def test_a_client_of_the_first_release_gets_six_decisions_or_an_error(
         assert "\ncorrect  " in site.type("access", "explain", "utility/admin", "old", *trust)
 
 
-def test_an_export_counts_fleet_rules_and_the_twins_that_they_protect(
+def test_a_table_counts_fleet_rules_and_the_twins_that_they_protect(
     site: Site, ledger: SyncLedger, tmp_path: Path
 ):
     ledger.twins.create("exported", model=PACK)
     site.type(*NO_PRICE)
-    output = site.type("export", tmp_path / "all.zip", "--prefix", "exported")
+    output = site.type("export", tmp_path / "all.csv", "--prefix", "exported")
     assert "fleet rights of the twins' owners: 1" in output
     assert "twins whose rights restrict reading: 1" in output
 

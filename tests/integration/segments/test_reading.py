@@ -372,7 +372,7 @@ def test_an_archive_names_the_earlier_model_of_sealed_and_unsealed_samples(ward,
     ward.add((2, 20))
     migrate(2, "string")
     ward.add((1, "calm"))
-    path = ward.client.export(tmp_path / "a.zip", prefix=ward.twins[0], samples=True).path
+    path = ward.client.export(tmp_path / "a.zip", prefix=ward.twins[0], private=True).path
     (record,) = [it for it in read_archive(path, "a.zip") if isinstance(it, EarlierModels)]
     assert [record.models[it[2]][-1] for it in record.starts] == ["1", "2", "1"]
 
@@ -426,7 +426,7 @@ def test_no_node_passes_off_another_twins_or_an_invented_sample(ward, reader, mo
 
 
 def test_an_export_marks_private_samples_and_says_what_it_lacks(ward, ledger, reader, tmp_path):
-    twin, options = ward.twins[0], {"prefix": ward.twins[0], "samples": True}
+    twin, options = ward.twins[0], {"prefix": ward.twins[0], "samples": True, "private": True}
     ward.client.access.grant(twin, "member:insurer", [Permission.READ])
     ward.add((0.5, 61), (0, 6))
     ward.client.twins.correct(*ward.pulse, ward.at, 60, reason="slip")

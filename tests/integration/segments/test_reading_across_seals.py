@@ -66,7 +66,7 @@ def test_an_export_keeps_a_day_that_is_sealed_meanwhile(ward, monkeypatch, tmp_p
         return await honest(calls, question)
 
     monkeypatch.setattr(pages, "page_request", overtaken)
-    result = ward.client.export(tmp_path / "a.zip", prefix=ward.twins[0], samples=True)
+    result = ward.client.export(tmp_path / "a.zip", prefix=ward.twins[0], private=True)
     runs = (it for it in read_archive(result.path, "a.zip") if isinstance(it, SampleRun))
     assert [it.values for it in runs] == [[10]]
     kinds = {it.kind for it in result.left_out}
@@ -89,7 +89,7 @@ def test_an_export_asks_its_own_node_again_if_other_holders_have_only_a_part(
         return await honest(*arguments)
 
     monkeypatch.setattr(pages, "page_request", refused_once)
-    result = ward.client.export(tmp_path / "a.zip", prefix=ward.twins[0], samples=True)
+    result = ward.client.export(tmp_path / "a.zip", prefix=ward.twins[0], private=True)
     runs = (it for it in read_archive(result.path, "a.zip") if isinstance(it, SampleRun))
     assert (sorted(it.values for it in runs), errors) == ([[7], [10]], [])
 

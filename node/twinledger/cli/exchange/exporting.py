@@ -26,7 +26,7 @@ from twinledger.proofs.wording.phrases import plural
 
 @exampled_command(
     example="""
-twinledger export site.zip --history --samples
+twinledger export site.zip --history --private
 twinledger export pumps.xlsx --prefix pump- --samples
 twinledger export graph.ndjson
 twinledger export tables --format csv --samples
@@ -41,17 +41,27 @@ twinledger export events.json --format epcis
     " name is a folder with a file for each table. epcis and fhir must be named.",
 )
 @click.option("--prefix", default="", help="Only twins whose ids begin with this.")
-@click.option("--samples", is_flag=True, help="Add every sample of every series.")
+@click.option(
+    "--samples/--no-samples",
+    default=None,
+    help="Add every sample of every series. Default: an archive has them, and tables do not.",
+)
+@click.option(
+    "--private/--no-private",
+    default=None,
+    help="Write the private values, files and samples that you may read, in clear; or leave them"
+    " out. If there are any, you must choose.",
+)
 @click.option("--history", is_flag=True, help="Add who changed what and when, to an archive.")
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
 @connection_options
 @deleted_on_termination()
 def export(path: Path, connection: Connection, **choices: Any) -> None:
-    """Writes models, twins and relationships to a file, as far as you may read them.
+    """Writes models, twins, samples and rights to a file, as far as you may read them.
 
     Everything is read at one certified height, while others may keep writing. An archive (.zip) can
     be imported into another ledger, and .ndjson into Azure Digital Twins. The command lists what it
-    leaves out, such as rights and private values.
+    leaves out, such as rules.
     """
     choices["format"] = choices["format"] or ""
     with progress_bar() as progress:
@@ -69,6 +79,9 @@ def _summary(result: Export) -> list[str]:
         "twin": result.twins,
         "relationship": result.relationships,
         "sample": result.samples,
+        "right": result.rights,
+        "private value": result.private_values,
+        "file": result.files,
         "update": result.updates,
         "event": result.events,
     }

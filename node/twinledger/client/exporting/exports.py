@@ -2,33 +2,43 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.content.opening import Opener
 from twinledger.client.exporting.documents import DocumentExport
 from twinledger.client.exporting.epcis import write_epcis
 from twinledger.client.exporting.fhir import write_fhir
 from twinledger.client.exporting.histories import write_history
 from twinledger.client.exporting.migrations import Migrations
+from twinledger.client.exporting.private_content import write_private_content
 from twinledger.client.exporting.private_samples import write_private_samples
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.exporting.sample_windows import SampleWindows
 from twinledger.client.exporting.snapshot import Snapshot, with_needed
-from twinledger.client.exporting.spool import SeriesSpan, Spool, SpooledTwin, open_spool
+from twinledger.client.exporting.spool import (
+    PrivatePath,
+    SeriesSpan,
+    Spool,
+    SpooledTwin,
+    open_spool,
+)
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.reading.past import Past
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.twins import Twin
 from twinledger.exchange.archive.manifest import Omission, Source, left_out_of
+from twinledger.exchange.archive.rights import right_to_json
 from twinledger.exchange.writers.destination import Destination
 from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin, Writer
 from twinledger.ledger.content.reference import is_file
-from twinledger.twins.access_rules import AnyRule, Effect, Permission
+from twinledger.twins.access_rules import AnyRule, Effect, FleetRule, Permission, SignOff
+from twinledger.twins.fleets import fleet_name
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _WRITING: Final = "Writing the file"
@@ -44,12 +54,15 @@ async def export(
     format_name: str = "",
     prefix: str = "",
     history: bool = False,
-    samples: bool = False,
+    samples: bool | None = None,
+    private: bool | None = None,
     force: bool = False,
     progress: ExportProgress | None = None,
 ) -> Export:
     """Does what `Ledger.export` describes."""
     destination = Destination(path, format_name, force=force)
+    if samples is None:
+        samples = destination.format == "archive"
     header = (await reads.head(None)).header
     proven, caller = isinstance(reads, VerifiedReads), session.identity
     source = Source(
@@ -65,8 +78,12 @@ async def export(
             with open_spool(writer.path.parent) as spool:
                 work = _Work(session, reads, writer, spool, progress)
                 await work.write_graph(Snapshot(reads, past, header.height), has_samples=samples)
+                await work.write_private_content(private)
+                if private is None:  # it writes nothing, so a refusal need not wait for the samples
+                    await work.write_private_samples(is_wanted=samples, may_write=False)
                 await work.write_samples(is_wanted=samples)
-                await work.write_private_samples(is_wanted=samples)
+                if private is not None:
+                    await work.write_private_samples(is_wanted=samples and private, may_write=True)
                 await work.write_histories(is_wanted=history)
                 await work.finish()
         else:
@@ -97,9 +114,11 @@ class _Work:
     sample_count: int = 0
     update_count: int = 0
     private_count: int = 0
+    content_count: int = 0
 
     async def write_graph(self, snapshot: Snapshot, *, has_samples: bool) -> None:
-        """Writes models, twins and relationships. With a prefix, only the twins' own models."""
+        """Writes models, twins, relationships and rights. With a prefix, only the twins' models."""
+        labels = set[str]()
         writer, used, total, done = self.writer, set[str](), 0, 0
         async for total in snapshot.list_twins(writer.source.prefix, self.spool):
             self._report("Listing twins", total)
@@ -110,20 +129,46 @@ class _Work:
                     self._add(*each)
                     if each.twin.model.startswith(CHECKED_PREFIX):
                         used.add(each.twin.model)
+                    else:
+                        labels.add(each.twin.model)
                 self._report("Reading twins", done := done + 1, total)
         writer.left_out[Omission.RULES] = await snapshot.rule_count()
-        writer.left_out[Omission.FLEET_RULES] = sum(map(len, snapshot.fleets.values()))
         migrations = Migrations(self.session, self.reads, models, writer.source)
         if has_samples and writer.holds_earlier_models:
             async for done in migrations.add(self.spool):
                 self._report("Looking for migrations", done, total)
         used |= migrations.needed
         self._report(_WRITING)
-        writer.write_models(with_needed(used if writer.source.prefix else {*used, *models}, models))
+        exported = with_needed(used if writer.source.prefix else {*used, *models}, models)
+        writer.write_models(exported)
         await _in_thread(lambda: writer.write_twins(self._twins()))
         await _in_thread(lambda: writer.write_relationships(self._relationships()))
         if migrations.records:
             writer.write_earlier_models(migrations.records)
+        if writer.holds_rights:
+            names = [*labels, *(each.id for each in exported)]
+            writer.write_rights(self._fleet_rights(snapshot.fleets, names))
+            rights = (right for entry in self.spool for right in entry.rights)
+            await _in_thread(lambda: writer.write_rights(rights))
+        else:
+            writer.left_out[Omission.FLEET_RULES] = sum(map(len, snapshot.fleets.values()))
+
+    def _fleet_rights(
+        self, fleets: Mapping[str, Collection[FleetRule]], models: Collection[str]
+    ) -> Iterator[dict[str, Any]]:
+        """Yields the fleet rights, each with a version of its model, which an import needs.
+
+        With a prefix, those of other models than the exported ones concern none of its twins.
+        """
+        versions = {fleet_name(each): each for each in models}
+        for owner, rules in sorted(fleets.items()):
+            for rule in rules:
+                is_any_label = not (
+                    self.writer.source.prefix or rule.model.startswith(CHECKED_PREFIX)
+                )
+                if rule.model in versions or is_any_label:
+                    model = versions.get(rule.model, rule.model)
+                    yield {"model": model, "owner": owner, **right_to_json(rule)}
 
     def _add(self, twin: Twin, policy: TwinPolicy | None) -> None:
         # No content was opened, so `reported` and `desired` have no private values.
@@ -145,12 +190,19 @@ class _Work:
         self.writer.has_relationship_properties |= any(it.properties for it in relationships)
         series = [SeriesSpan(it.name, it.count, it.earliest_us, it.latest_us) for it in twin.series]
         private = tuple([(it.name, it.encode(b"")) for it in twin.private_series])
-        self.spool.add(SpooledTwin(exported, twin.version, relationships, series, private))
+        paths, rights = _private_paths(twin), _rights(twin, policy) if policy else ()
+        self.spool.add(
+            SpooledTwin(exported, twin.version, relationships, series, private, paths, rights)
+        )
+        self.content_count += len(paths)
         self.private_count += len(private)
         self.sample_count += sum(each.samples for each in series)
         self.update_count += twin.version
-        self.writer.left_out.update(_omissions_of(twin))
-        if policy is not None:
+        self.writer.left_out[Omission.COMMANDS] += len(twin.commands)
+        self.writer.left_out[Omission.PARTIAL_TWINS] += twin.partial
+        if policy is not None and self.writer.holds_rights:
+            self.writer.left_out[Omission.UNSEEN_POLICIES] += policy.partial
+        elif policy is not None:
             self.writer.left_out.update(_policy_omissions(policy))
 
     def _twins(self) -> Iterator[ExportedTwin]:
@@ -168,6 +220,24 @@ class _Work:
                     yield relationship
                 else:
                     self.writer.left_out[Omission.OUTSIDE_RELATIONSHIPS] += 1
+
+    async def write_private_content(self, is_wanted: bool | None) -> None:
+        """Writes private values and files, or counts them as left out. None refuses to write."""
+        writer, opener, done = self.writer, Opener(self.session), 0
+        is_read = writer.holds_private_content and is_wanted is not False
+        for entry in self.spool if self.content_count else ():
+            if not is_read:
+                writer.left_out.update(
+                    Omission.FILES if is_file(each.path) else Omission.PRIVATE_VALUES
+                    for each in entry.private_paths
+                )
+            elif entry.private_paths:
+                self._report("Reading private values and files", done, self.content_count)
+                may_write = is_wanted is True
+                await write_private_content(
+                    self.session, opener, entry, writer, may_write=may_write
+                )
+                done += len(entry.private_paths)
 
     async def write_samples(self, *, is_wanted: bool) -> None:
         """Writes the samples, or counts them as left out."""
@@ -188,7 +258,7 @@ class _Work:
             writer.left_out[Omission.PRUNED_SAMPLES] += windows.pruned
             writer.left_out[Omission.CORRECTED_VALUES] += windows.corrected
 
-    async def write_private_samples(self, *, is_wanted: bool) -> None:
+    async def write_private_samples(self, *, is_wanted: bool, may_write: bool) -> None:
         """Writes the samples of private series, or counts those as left out."""
         writer, done = self.writer, 0
         calls = HolderCalls(self.session, self.reads, may_read_later=True)
@@ -199,7 +269,7 @@ class _Work:
         elif self.private_count:
             for entry in self.spool:
                 self._report("Reading private series", done, self.private_count)
-                await write_private_samples(calls, entry, writer)
+                await write_private_samples(calls, entry, writer, may_write=may_write)
                 done += len(entry.private_records)
             writer.left_out[Omission.SERIES_READERS] = done if writer.has_private_samples else 0
 
@@ -234,15 +304,23 @@ async def _in_thread(write: Callable[[], None]) -> None:
         await asyncio.wait([task])
 
 
-def _omissions_of(twin: Twin) -> Counter[Omission]:
-    counts = Counter(
-        Omission.FILES if is_file(each.path) else Omission.PRIVATE_VALUES
+def _private_paths(twin: Twin) -> tuple[PrivatePath, ...]:
+    return tuple(
+        PrivatePath(
+            each.path,
+            each.reference.author,
+            each.commitment,
+            each.readers,
+            frozenset(each.present_holders),
+        )
         for each in twin.contents
         if not each.erased
     )
-    counts[Omission.COMMANDS] = len(twin.commands)
-    counts[Omission.PARTIAL_TWINS] = int(twin.partial)
-    return counts
+
+
+def _rights(twin: Twin, policy: TwinPolicy) -> tuple[dict[str, Any], ...]:
+    rights: list[AnyRule | SignOff] = [*policy.rules, *policy.sign_offs]
+    return tuple({"twin": twin.id, "owner": policy.owner, **right_to_json(it)} for it in rights)
 
 
 def _policy_omissions(policy: TwinPolicy) -> Counter[Omission]:

@@ -6,6 +6,7 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Final
 
+from twinledger.client.exporting.private_content import undecided
 from twinledger.client.exporting.spool import SpooledTwin
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.private_series.reading.pages import SeriesPages
@@ -25,8 +26,13 @@ _OMISSIONS: Final = {
 }
 
 
-async def write_private_samples(calls: HolderCalls, entry: SpooledTwin, writer: Writer) -> None:
-    """Reads at the export's height for as long as nodes keep it, and then at the newest."""
+async def write_private_samples(
+    calls: HolderCalls, entry: SpooledTwin, writer: Writer, *, may_write: bool
+) -> None:
+    """Reads at the export's height for as long as nodes keep it, and then at the newest.
+
+    Without `may_write`, the first sample raises `undecided`.
+    """
     records, omissions = sorted(entry.private, key=lambda each: each.number), set[Omission]()
     to_us = end_of(writer.source)
     retention = partial(_keep_days, {each.name: each for each in records})
@@ -36,6 +42,8 @@ async def write_private_samples(calls: HolderCalls, entry: SpooledTwin, writer: 
         while pages.reached_us < to_us:
             try:
                 async for page in pages.read_with(others, pages.reached_us, to_us):
+                    if not may_write:
+                        _refuse_samples(entry.twin.id, page)
                     for days, hours in groupby(_hours(entry.twin.id, page), retention):
                         writer.write_samples(hours, is_private=True, keep_days=days)
                     changes = sum(len(each.corrections) for _, each in page.hours)
@@ -47,6 +55,11 @@ async def write_private_samples(calls: HolderCalls, entry: SpooledTwin, writer: 
                 omissions.add(Omission.LATER_SAMPLES)
         omissions.update(_OMISSIONS.get(it.kind, Omission.FAULTY_SAMPLES) for it in pages.gaps)
     writer.left_out.update(omissions)
+
+
+def _refuse_samples(twin_id: str, page: SeveralSeries) -> None:
+    if (hour := next(_hours(twin_id, page), None)) is not None:
+        raise undecided(f"the series {hour.series}", twin_id)
 
 
 def end_of(source: Source) -> int:

@@ -29,6 +29,9 @@ class Export:
         updates: The number of updates in its history.
         left_out: What it does not hold, and why. Nothing counts that is hidden from the caller.
         events: The number of its EPCIS events.
+        rights: The number of its rights, fleet rights and sign-offs.
+        private_values: Likewise.
+        files: The number of its attached files.
     """
 
     path: Path
@@ -44,3 +47,6 @@ class Export:
     updates: int
     left_out: tuple[LeftOut, ...]
     events: int = 0
+    rights: int = 0
+    private_values: int = 0
+    files: int = 0

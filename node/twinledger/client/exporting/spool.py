@@ -6,7 +6,7 @@ import sqlite3
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin
 from twinledger.twins.private.bindings import PrivateSeries
@@ -21,6 +21,16 @@ class SeriesSpan(NamedTuple):
     latest_us: int
 
 
+class PrivatePath(NamedTuple):
+    """The newest version of a private value or a file, without its bytes."""
+
+    path: str
+    author: str
+    commitment: bytes
+    readers: tuple[str, ...]
+    holders: frozenset[str]
+
+
 class SpooledTwin(NamedTuple):
     """A twin at the export's height, with its relationships and series."""
 
@@ -29,6 +39,9 @@ class SpooledTwin(NamedTuple):
     relationships: list[ExportedRelationship]
     series: list[SeriesSpan]
     private_records: tuple[tuple[str, bytes], ...] = ()
+    private_paths: tuple[PrivatePath, ...] = ()
+    rights: tuple[dict[str, Any], ...] = ()
+    """Its rights and sign-offs, in an archive's form."""
 
     @property
     def private(self) -> list[PrivateSeries]:

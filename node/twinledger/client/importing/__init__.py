@@ -1,8 +1,8 @@
 """Imports: reads files whole, compares them with the ledger, and sends only what it lacks.
 
-Planning writes nothing to the ledger. Running sends models, twins, relationships, samples and
-retirements, in that order. No list of what is done is kept: a second run finds that out from the
-ledger itself, so it may start from another file or after any interruption.
+Planning writes nothing to the ledger. Running sends models, twins, relationships, samples, private
+content, retirements and rights, in that order. No list of what is done is kept: a second run finds
+that out from the ledger itself, so it may start from another file or after any interruption.
 
 Read in this order: ``imports`` (the calls), ``plan`` (what they return), ``importer`` (the steps).
 Then the steps themselves:
@@ -16,6 +16,7 @@ Then the steps themselves:
 * ``delivery`` sends, with its ``journal``, the ``sample_writes`` and ``corrections``. ``routes``
   and ``route_steps`` replay the migrations of exported twins.
 
+``rights`` and ``private_content`` compare and send what only an archive has.
 ``designs/`` revises building models, by their ``design_versions``, as ``design_revisions`` reports.
 ``epcis/`` and ``fhir/`` are each a ``standard``.
 """

@@ -102,7 +102,9 @@ class Comparison:
         compared_at_us: The ledger's time before the twins were read.
         denial: Why the importer's member may not register the new models, if so.
         stop: Why its private series cannot be recorded, if so.
-        retirements: Those that come last, since a retired twin takes nothing more.
+        retirements: Those that follow all data, since a retired twin takes nothing more.
+        read_denials: Those that hide a twin's parts. They come before its samples.
+        rights: The other rights and the sign-offs. They come last, since they may forbid the rest.
     """
 
     def __init__(
@@ -135,6 +137,8 @@ class Comparison:
         self.is_public: bool = False
         self.compared_at_us: int = 0
         self.retirements: list[Write] = []
+        self.read_denials: list[Write] = []
+        self.rights: list[Write] = []
         self.corrections: PlannedCorrections = PlannedCorrections()
         self.new: Counter[str] = Counter()
         self.present: Counter[str] = Counter()

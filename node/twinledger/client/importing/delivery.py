@@ -159,6 +159,14 @@ class Delivery(Courier):
             self._note_receipt(each)
         self._note(count)
 
+    def leaves_out_twin(self, twin_id: str, position: Position) -> bool:
+        """Returns whether a twin's creation has failed. If so, it counts one item as left out."""
+        if cause := self._causes.get(twin_id):  # it may be another's twin
+            self._rejections.add(position, cause, "")
+            self._packer.staging.spool.add_refusal(Refusal(position, cause), is_of_file=False)
+            self._note(1)
+        return bool(cause)
+
     async def send_stages(self, comparison: Comparison) -> None:
         """Leads twins to their present models, with the samples of each earlier one."""
         reads = PlainReads(self._writer.session)

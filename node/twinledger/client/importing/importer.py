@@ -35,6 +35,7 @@ from twinledger.client.importing.plan import (
     ProgressCallback,
 )
 from twinledger.client.importing.planning import Planner, Request, Work, counter
+from twinledger.client.importing.private_content import send_private_content
 from twinledger.client.importing.reading import read_sources
 from twinledger.client.importing.sample_writes import SamplePacker
 from twinledger.client.importing.staging import Staging
@@ -242,15 +243,20 @@ class Importer:
                 await delivery.send(transactions_of(comparison.firsts, limits), in_order=True)
             await delivery.send_stages(comparison)
             await delivery.send_graph(comparison)
+            await delivery.send(transactions_of(comparison.read_denials, limits))
             if standard:
                 await standard.send_before_samples(client, delivery)
             await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())
             await self._correct(client, comparison.corrections, delivery)
             for attachment in work.attachments:
                 await attachment.send(client, work.request.choices, delivery, self.timeout_seconds)
+            await send_private_content(
+                client, work.private_writes, work.request.choices, delivery, self.timeout_seconds
+            )
             if standard:
                 await standard.send_last(client, delivery)
             await delivery.send(transactions_of(comparison.retirements, limits))
+            await delivery.send(transactions_of(comparison.rights, limits), in_order=True)
         except LedgerError as error:
             raise incomplete(error, delivery.result) from error
         result = delivery.result

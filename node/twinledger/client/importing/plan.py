@@ -117,6 +117,7 @@ class ImportCounts:
         files: Attached files.
         hand_overs: Hand-overs that are offered, accepted or withdrawn.
         withdrawals: Samples that an error declaration withdraws.
+        rights: Grants, denials, fleet rights and sign-offs.
     """
 
     models: int = 0
@@ -132,6 +133,7 @@ class ImportCounts:
     files: int = 0
     hand_overs: int = 0
     withdrawals: int = 0
+    rights: int = 0
 
     @property
     def total(self) -> int:
@@ -157,6 +159,7 @@ _NOUNS: Final = {
     "files": ("file",),
     "hand_overs": ("hand-over",),
     "withdrawals": ("withdrawal of a sample", "withdrawals of samples"),
+    "rights": ("right",),
 }
 
 

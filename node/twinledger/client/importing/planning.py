@@ -24,7 +24,9 @@ from twinledger.client.importing.plan import (
     OnConflict,
     ProgressCallback,
 )
+from twinledger.client.importing.private_content import ContentComparison, PrivateWrite
 from twinledger.client.importing.refused_file import write_refusals
+from twinledger.client.importing.rights import RightsComparison
 from twinledger.client.importing.samples.comparison import SampleComparison
 from twinledger.client.importing.samples.first_samples import first_samples
 from twinledger.client.importing.samples.recorded_hours import RecordedHours
@@ -107,6 +109,7 @@ class Work:
     models: list[list[Write]]
     comparison: Comparison
     attachments: list[Attachment]
+    private_writes: list[PrivateWrite]
 
     def write_refused(self, path: Path) -> None:
         """See `ImportPlan.write_refused`."""
@@ -151,6 +154,7 @@ class Planner:
         self._client = Client(session, writer, reads)
         self._simulations = Simulations(session, writer, timeout_seconds)
         self._files: list[Attachment] = []
+        self._private_writes: list[PrivateWrite] = []
 
     async def plan(self, mark: str, progress: ProgressCallback | None) -> ImportPlan:
         """Returns the plan. What the SDK would warn of becomes a part of it."""
@@ -190,7 +194,14 @@ class Planner:
             on_conflict=request.choices.on_conflict,
             skip_refused=request.choices.skip_refused,
             _work=Work(
-                request, self._session.chain_id, mark, height, models, comparison, self._files
+                request,
+                self._session.chain_id,
+                mark,
+                height,
+                models,
+                comparison,
+                self._files,
+                self._private_writes,
             ),
             corrections=comparison.corrections.examples(),
             allow_commands=request.choices.allow_commands,
@@ -258,7 +269,18 @@ class Planner:
         await relationships.warn_of_hubs(self._session, self._seconds)
         await self._compare_samples(comparison, state, note)
         router.plan_writes()
+        await self._compare_rights_and_content(comparison, agreed)
         return [*_model_writes(new, comparison)], comparison
+
+    async def _compare_rights_and_content(self, comparison: Comparison, agreed: Consortium) -> None:
+        client, choices = self._client, self._request.choices
+        if self._staging.private_entries:
+            self._session.check_private_write()
+            content = ContentComparison(client, comparison, choices, self._seconds)
+            self._private_writes = await content.run()
+        if self._staging.rights:
+            members = [each.name for each in agreed.members]
+            await RightsComparison(client, comparison, members, self._seconds).run()
 
     async def _conclude(self, designs: Revisions, comparison: Comparison) -> None:
         designs.conclude(comparison)

@@ -36,10 +36,12 @@ from twinledger.exchange.records import (
     ModelDocument,
     Note,
     Position,
+    PrivateEntry,
     Record,
     Refusal,
     RefusedTwin,
     RelationshipEntry,
+    RightEntry,
     SampleRun,
     ShortName,
     StandardEntry,
@@ -67,7 +69,14 @@ _FIRST_VALUES: Final = 3
 _UNITS_MAX: Final = 100
 _FULLER_NAMES_MAX: Final = 32
 _LOSSES_MAX: Final = 100
-_ENTRIES: Final = (TwinEntry, RelationshipEntry, RefusedTwin, StandardEntry)
+_ENTRIES: Final = (
+    TwinEntry,
+    RelationshipEntry,
+    RefusedTwin,
+    StandardEntry,
+    RightEntry,
+    PrivateEntry,
+)
 _FUTURE: Final = Finding(
     Code.BAD_SAMPLE_TIME, "the time is in the future; is the zone right?", Weight.STOP
 )
@@ -120,6 +129,8 @@ class Staging:
         described: The entries of those that have properties.
         series: The series, by twin and path.
         earlier_models: The models of their samples, where an archive tells them.
+        rights: An archive's rights and sign-offs.
+        private_entries: Its private values and files.
         routes: The routes of the latest comparison, by twin.
         private: The series that it found to be private.
         privacy: The readers that it asks for.
@@ -151,6 +162,8 @@ class Staging:
         self.described: dict[tuple[str, str, str], list[RelationshipEntry]] = {}
         self.series: dict[tuple[str, str], StagedSeries] = {}
         self.earlier_models: dict[tuple[str, str], EarlierModels] = {}
+        self.rights: list[RightEntry] = []
+        self.private_entries: list[PrivateEntry] = []
         self.routes: dict[str, Route] = {}
         self.private: set[tuple[str, str]] = set()
         self.privacy: Privacy = Privacy(())
@@ -213,8 +226,8 @@ class Staging:
                 self._add_document(name, content)
             case Design():
                 self._add_design(record)
-            case StandardEntry():
-                self.standard_entries.append(record)
+            case StandardEntry() | RightEntry() | PrivateEntry():
+                self._keep(record)
             case RefusedTwin(entry):
                 with suppress(LedgerError):  # its row is refused already
                     self.stand_ins.setdefault(self.naming.twin_id(entry.id), entry)
@@ -222,6 +235,16 @@ class Staging:
                 self._add_remark(record)
         self._entry_count += type(record) in _ENTRIES
         self._check_size()
+
+    def _keep(self, record: StandardEntry | RightEntry | PrivateEntry) -> None:
+        """Keeps a record that only the ledger can be compared with."""
+        match record:
+            case StandardEntry():
+                self.standard_entries.append(record)
+            case RightEntry():
+                self.rights.append(record)
+            case PrivateEntry():
+                self.private_entries.append(record)
 
     def _add_remark(self, record: Refusal | Loss | Gaps | Note | ShortName) -> None:
         match record:

@@ -10,13 +10,17 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.frozen import frozen
 
 FORMAT_NAME: Final = "twinledger archive"
-VERSION: Final = 3
-"""Version 2 adds properties of relationships, and 3 private samples. Writers use the least."""
+VERSION: Final = 4
+"""Version 2 adds properties of relationships, 3 private samples, and 4 rights, private values and
+files. Writers use the least."""
 MANIFEST: Final = "manifest.json"
 TWINS: Final = "twins.jsonl"
 RELATIONSHIPS: Final = "relationships.jsonl"
 SAMPLES: Final = "samples.csv"
 PRIVATE_SAMPLES: Final = "private_samples.csv"
+RIGHTS: Final = "rights.jsonl"
+PRIVATE_CONTENT: Final = "private_content.jsonl"
+PRIVATE_FILE: Final = "private_files/{:06}"
 HISTORY: Final = "history.jsonl"
 EARLIER_MODELS: Final = "earlier_models.jsonl"
 MODELS: Final = "models/{:04}.json"
@@ -26,6 +30,7 @@ PROVENANCE: Final = (
     " whoever imports it becomes the author of everything."
 )
 _NOT_CARRIED: Final = "an export does not carry them"
+_ONLY_ON_REQUEST: Final = "an archive with --private has those that you may read"
 _NO_PLACE: Final = "this format has no place for them"
 _NOT_FOR_AZURE: Final = "Azure Digital Twins would refuse them"
 _PRUNED: Final = "no node that answered has their blocks"
@@ -60,12 +65,14 @@ class Omission(Reason):
 
     READ_RESTRICTIONS = "twins whose rights restrict reading", _OPENED
     UNSEEN_POLICIES = "twins with hidden rights, which may restrict reading", _OPENED
-    ACCESS_RULES = "rights", _NOT_CARRIED
-    FLEET_RULES = "fleet rights of the twins' owners", _NOT_CARRIED
-    SIGN_OFFS = "sign-offs", _NOT_CARRIED
+    ACCESS_RULES = "rights", _NO_PLACE
+    FLEET_RULES = "fleet rights of the twins' owners", _NO_PLACE
+    SIGN_OFFS = "sign-offs", _NO_PLACE
     RULES = "rules", _NOT_CARRIED
-    PRIVATE_VALUES = "private values", "an import would make them public"
-    FILES = "attached files", _NOT_CARRIED
+    PRIVATE_VALUES = "private values", _ONLY_ON_REQUEST
+    FILES = "attached files", _ONLY_ON_REQUEST
+    OTHERS_CONTENT = "private values and files for other readers", "export as a reader"
+    GONE_CONTENT = "private values and files that are gone", "they are lost, or were just erased"
     COMMANDS = "commands to devices", _NOT_CARRIED
     OWNERS = "owners of twins", "an import gives every twin to the importing member"
     PARTIAL_TWINS = "twins of which this identity may read only a part", _HIDDEN
@@ -74,7 +81,7 @@ class Omission(Reason):
     UNASKED_SAMPLES = "samples", "add --samples to export them"
     PRUNED_SAMPLES = "samples in pruned blocks", _PRUNED
     CORRECTED_VALUES = "old values of corrected samples", _CORRECTED
-    UNASKED_PRIVATE_SERIES = "private series", "add --samples to export those that you may read"
+    UNASKED_PRIVATE_SERIES = "private series", "--samples --private exports those that you may read"
     OTHERS_SAMPLES = "twins' private samples for other readers", f"{_TWINS}; export as a reader"
     ERASED_SAMPLES = "twins' private samples that were erased or have expired", _TWINS
     FAULTY_SAMPLES = "twins' private samples that are missing, refused or disputed", _WHICH

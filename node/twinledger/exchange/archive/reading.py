@@ -5,6 +5,7 @@ that precede it.
 """
 
 import re
+import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
@@ -15,6 +16,7 @@ from typing import IO, TYPE_CHECKING, Any, Final, TypeAlias
 from twinledger.exchange.archive import manifest, sample_rows
 from twinledger.exchange.archive.earlier_models import ModelTimeline
 from twinledger.exchange.archive.manifest import Omission
+from twinledger.exchange.archive.rights import right_from_json
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import (
     KEPT_COLUMNS,
@@ -25,16 +27,22 @@ from twinledger.exchange.records import (
     ModelDocument,
     Note,
     Position,
+    PrivateEntry,
     Record,
     RelationshipEntry,
+    RightEntry,
     TwinEntry,
     as_private,
 )
+from twinledger.exchange.temporary import TemporaryFolder
 from twinledger.files.user_files import errors_naming
-from twinledger.ledger import json_form
+from twinledger.ledger import json_form, names
+from twinledger.ledger.content.reference import content_path, is_file
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.twins.access_rules import SignOff
+from twinledger.twins.content.rights import read_readers
 
 if TYPE_CHECKING:
     from twinledger.dtdl import parser
@@ -67,7 +75,7 @@ def is_archive(path: Path) -> bool:
 def read_archive(path: Path, name: str) -> Iterator[Record]:
     """Yields an archive's notes, losses, models, twins, relationships and samples, in that order.
 
-    The earlier models of samples come last.
+    Then come the earlier models of samples, the rights, and the private values and files.
 
     Ids and paths are in the ledger's form, which escaping leaves as it is. A very large twin has
     several entries.
@@ -87,6 +95,10 @@ def read_archive(path: Path, name: str) -> Iterator[Record]:
         private = archive.samples(manifest.PRIVATE_SAMPLES, PRIVATE_COLUMNS)
         yield from map(as_private, private)
         yield from archive.earlier_models()
+        if manifest.RIGHTS in archive.files:
+            yield from archive.entries(manifest.RIGHTS, _right)
+        if manifest.PRIVATE_CONTENT in archive.files:
+            yield from archive.entries(manifest.PRIVATE_CONTENT, archive.private_entry)
 
 
 @contextmanager
@@ -108,6 +120,8 @@ class _Archive:
     def __init__(self, name: str, open_member: _Open) -> None:
         self._name = name
         self._open_member = open_member
+        self._copies: TemporaryFolder | None = None
+        self._file_count = 0
         position = Position(f"{name}/{manifest.MANIFEST}")
         raw = self._whole(manifest.MANIFEST, _MANIFEST_BYTES_MAX)
         with _faults_at(position):
@@ -168,6 +182,32 @@ class _Archive:
             for start in range(int(first == 1), len(lines), RUN_SAMPLES_MAX):
                 part = lines[start : start + RUN_SAMPLES_MAX]
                 yield from runs_of(file, first + start, part)
+
+    def private_entry(self, position: Position, entry: Any) -> PrivateEntry:
+        """Returns a private value, or a file with a copy of its bytes."""
+        twin = names.twin_id(_field(entry, "twin", str))
+        path, readers = content_path(_field(entry, "path", str)), _field(entry, "readers", list)
+        if not all(type(each) is str for each in readers):
+            raise LedgerError(Code.FILE_UNREADABLE, "expected texts in `readers`")
+        readers = read_readers(readers)
+        if not is_file(path):
+            if "value" not in entry:
+                raise LedgerError(Code.FILE_UNREADABLE, "expected the field `value`")
+            value = json_form.value_from_json(entry["value"], path)
+            return PrivateEntry(position, twin, path, readers, value)
+        # Files are numbered in their order, so no entry can name a path, or one file many times.
+        self._file_count += 1
+        member = manifest.PRIVATE_FILE.format(self._file_count)
+        if _field(entry, "file", str) != member:
+            raise LedgerError(Code.FILE_UNREADABLE, f"expected {member} in the field `file`")
+        self._copies = self._copies or TemporaryFolder()
+        copy = self._copies.path / str(self._file_count)
+        with self._open(member) as source, copy.open("wb") as target:
+            shutil.copyfileobj(source, target)
+        if copy.stat().st_size != _field(entry, "size", int):
+            raise LedgerError(Code.FILE_UNREADABLE, f"{member} is truncated or was edited")
+        labels = _field(entry, "media_type", str, ""), _field(entry, "name", str, "")
+        return PrivateEntry(position, twin, path, readers, None, copy, *labels, self._copies)
 
     def earlier_models(self) -> Iterator[Record]:
         """Yields the models of samples from their own file, or else from the history."""
@@ -276,6 +316,15 @@ def _twin(position: Position, entry: Any) -> TwinEntry:
         _field(entry, "successor", str, ""),
         has_stored_model=True,
     )
+
+
+def _right(position: Position, entry: Any) -> RightEntry:
+    twin, model = _field(entry, "twin", str, ""), _field(entry, "model", str, "")
+    right = right_from_json(entry)
+    if bool(twin) == bool(model) or (model and isinstance(right, SignOff)):
+        raise LedgerError(Code.FILE_UNREADABLE, "expected `twin`, or `model` for a fleet right")
+    twin, model = twin and names.twin_id(twin), model and names.model(model)
+    return RightEntry(position, twin, model, _field(entry, "owner", str), right)
 
 
 def _values(entry: Any, section: str) -> Mapping[str, Any]:

@@ -4,7 +4,7 @@ import json
 import shutil
 import zipfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any, Final
@@ -21,6 +21,7 @@ from twinledger.exchange.writers.writer import (
     Writer,
 )
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import value_to_json
 from twinledger.v1.model_pb2 import Model
@@ -28,12 +29,16 @@ from twinledger.v1.model_pb2 import Model
 _PART_BYTES: Final = 2**20
 """The size at which a file of models or the line of a twin is divided. Readers take far more."""
 _ROWS_AT_ONCE: Final = 10_000
+_FILES_MAX: Final = packages.MEMBERS_MAX - 1_000
+"""Readers take no more members, and some are needed for models and tables."""
 _DESCRIPTION: Final = (
     "A twinledger ledger after one block, as far as the exporting identity could read it.",
     "The command import loads it into another ledger. Members and identities are not in it.",
     "models/*.json: DTDL interfaces, each after those that it needs.",
     "twins.jsonl and relationships.jsonl: one JSON object in each line.",
     "samples.csv: one sample in each row, with its time in UTC and its value as JSON.",
+    "rights.jsonl: grants, denials and sign-offs.",
+    "private_content.jsonl, private_files/ and private_samples.csv: private data, in clear.",
     "history.jsonl: who changed what and when. It is for reading, and is not imported.",
     "In values, 5 is an integer and 5.0 a double. $bytes is base64, and $time_us counts from 1970.",
 )
@@ -45,6 +50,8 @@ class ArchiveWriter(Writer):
     holds_samples = True
     holds_history = True
     holds_earlier_models = True
+    holds_rights = True
+    holds_private_content = True
 
     def __init__(self, path: Path, source: Source) -> None:
         super().__init__(path, source)
@@ -53,6 +60,10 @@ class ArchiveWriter(Writer):
         self._open_member = self.open_files.enter_context(ExitStack())
         self._member: IO[bytes]
         self._files: dict[str, int] = {}
+        self.counts.update(rights=0, private_values=0, files=0)
+        index = path.with_name("private-index").open("x+", encoding="utf-8", newline="\n")
+        self._private_index = self.open_files.enter_context(index)
+        """The lines of private values and files. They wait while files' bytes are written."""
 
     def write_models(self, models: Sequence[Model]) -> None:
         """Writes lists of DTDL interfaces, in as many files as their size requires."""
@@ -94,6 +105,41 @@ class ArchiveWriter(Writer):
                 line = _compact({**entry, "starts": starts[first : first + _ROWS_AT_ONCE]})
                 self._write(manifest.EARLIER_MODELS, line + "\n")
 
+    def write_rights(self, rights: Iterable[Mapping[str, Any]]) -> None:
+        """Writes a line for each."""
+        for each in rights:
+            self._write(manifest.RIGHTS, _compact(each) + "\n")
+            self.counts["rights"] += 1
+
+    def write_private_value(
+        self, twin_id: str, path: str, readers: Sequence[str], value: CanonicalValue
+    ) -> None:
+        """Adds a line with the value."""
+        self._add_private(twin_id, path, readers, value=value_to_json(value))
+        self.counts["private_values"] += 1
+
+    @contextmanager
+    def private_file(
+        self, twin_id: str, path: str, readers: Sequence[str], media_type: str, name: str
+    ) -> Iterator[IO[bytes]]:
+        """Adds a member with the bytes, and a line that names it."""
+        if self.counts["files"] == _FILES_MAX:
+            detail = f"an archive holds {_FILES_MAX:,} files; divide the export with --prefix"
+            raise LedgerError(Code.EXPORT_FAILED, detail)
+        member = manifest.PRIVATE_FILE.format(self.counts["files"] + 1)
+        self._open_member.close()
+        with self._package.open(member, "w", force_zip64=True) as file:
+            yield file
+        size = self._package.getinfo(member).file_size
+        labels = {"media_type": media_type, "name": name}
+        self._add_private(twin_id, path, readers, file=member, size=size, **labels)
+        self.counts["files"] += 1
+
+    def _add_private(self, twin_id: str, path: str, readers: Sequence[str], **fields: Any) -> None:
+        self.has_private_content = True
+        entry = {"twin": twin_id, "path": path, "readers": readers, **fields}
+        self._private_index.write(_compact(entry) + "\n")
+
     def write_samples(
         self, hours: Iterable[HourOfSamples], *, is_private: bool = False, keep_days: int = 0
     ) -> None:
@@ -121,10 +167,12 @@ class ArchiveWriter(Writer):
 
     def finish(self) -> None:
         """Writes the manifest, and makes sure that no reader takes the file for a zip bomb."""
-        earlier = 2 if self.has_relationship_properties else 1
+        self._private_index.seek(0)
+        for line in self._private_index:
+            self._write(manifest.PRIVATE_CONTENT, line)
         content = {
             "format": manifest.FORMAT_NAME,
-            "version": manifest.VERSION if self.has_private_samples else earlier,
+            "version": self._version(),
             "description": _DESCRIPTION,
             **self.description(),
             "files": self._files,
@@ -135,6 +183,14 @@ class ArchiveWriter(Writer):
         allowed = packages.RATIO_MAX * self.path.stat().st_size
         if unpacked_bytes > max(packages.UNPACKED_BYTES_ALLOWED, allowed):
             _decompress(self.path)
+
+    def _version(self) -> int:
+        """Returns the least version that has all it holds, so that no reader skips any of it."""
+        if self.has_private_content or self.counts["rights"]:
+            return 4
+        if self.has_private_samples:
+            return 3
+        return 2 if self.has_relationship_properties else 1
 
     def _write(self, name: str, text: str, count: int = 1) -> None:
         """Appends lines or models to the newest member, or begins the next member with them."""

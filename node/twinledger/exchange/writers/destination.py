@@ -69,7 +69,8 @@ class Destination:
             finally:
                 with suppress(OSError):  # on a full disk, closing would hide the first error
                     writer.open_files.close()
-            self._publish(writer.path, is_private=writer.has_private_samples)
+            is_private = writer.has_private_samples or writer.has_private_content
+            self._publish(writer.path, is_private=is_private)
 
     def _check_free(self) -> None:
         if not os.path.lexists(self.path):

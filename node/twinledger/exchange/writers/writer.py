@@ -3,10 +3,10 @@
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, ClassVar, NamedTuple
+from typing import IO, Any, ClassVar, NamedTuple
 
 from twinledger.exchange.archive.manifest import Reason, Source, description_of
 from twinledger.exchange.records import EarlierModels
@@ -54,6 +54,7 @@ class Output:
         counts: How many models, twins, relationships, samples and updates it has written.
         left_out: What the export lacks. The caller adds to it too.
         has_private_samples: Whether it has written any.
+        has_private_content: Whether it has written a private value or a file.
         open_files: What must be closed, whether or not the export is finished.
     """
 
@@ -65,6 +66,7 @@ class Output:
         )
         self.left_out: Counter[Reason] = Counter()
         self.has_private_samples: bool = False
+        self.has_private_content: bool = False
         self.open_files: ExitStack = ExitStack()
 
 
@@ -78,6 +80,8 @@ class Writer(Output, ABC):
     holds_samples: ClassVar[bool] = False
     holds_history: ClassVar[bool] = False
     holds_earlier_models: ClassVar[bool] = False
+    holds_rights: ClassVar[bool] = False
+    holds_private_content: ClassVar[bool] = False
     has_relationship_properties: bool = False
 
     def begin(self, models: Mapping[str, Model]) -> None:
@@ -101,6 +105,22 @@ class Writer(Output, ABC):
 
     def write_earlier_models(self, records: Iterable[EarlierModels]) -> None:
         """Writes the models of samples, if it `holds_earlier_models`."""
+        raise NotImplementedError
+
+    def write_rights(self, rights: Iterable[Mapping[str, Any]]) -> None:
+        """Writes the JSON of rights and sign-offs, if it `holds_rights`."""
+        raise NotImplementedError
+
+    def write_private_value(
+        self, twin_id: str, path: str, readers: Sequence[str], value: CanonicalValue
+    ) -> None:
+        """Adds a private value, if it `holds_private_content`."""
+        raise NotImplementedError
+
+    def private_file(
+        self, twin_id: str, path: str, readers: Sequence[str], media_type: str, name: str
+    ) -> AbstractContextManager[IO[bytes]]:
+        """Adds a file, if it `holds_private_content`. The caller writes its bytes."""
         raise NotImplementedError
 
     def write_samples(

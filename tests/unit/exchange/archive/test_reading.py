@@ -130,9 +130,9 @@ def test_a_damaged_member_is_refused_with_its_position(
 
 
 def test_a_later_version_is_recognized_and_refused(tmp_path: Path) -> None:
-    path = packed(tmp_path, {"manifest.json": '{"format": "twinledger archive", "version": 4}'})
+    path = packed(tmp_path, {"manifest.json": '{"format": "twinledger archive", "version": 5}'})
     assert is_archive(path)
-    with refused(Code.FORMAT_UNKNOWN, "version 4, and this program reads version 3"):
+    with refused(Code.FORMAT_UNKNOWN, "version 5, and this program reads version 4"):
         next(read_archive(path, "a"))
 
 
