@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from scripts.benchmark.chain import BLOCK_US, NODE, TIME_US, Chain
-from tests.support.cli.running import Run, run
+from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
 from tests.support.storage.items import Sample, files_in, flip, sample
 from tests.unit.maintenance.auditing.damage import everything
 from twinledger.client import operations as op
@@ -95,7 +95,7 @@ def test_missing_altered_and_undestroyed_versions_are_each_named(node: Holding) 
 @pytest.mark.slow
 def test_the_command_finds_the_settings_beside_the_folder_but_not_for_a_copy(
     node: Holding,
-    run: Run,
+    run: Run,  # noqa: F811
 ) -> None:
     node.store.destroy(node.second.reference)
     node.store.begin(node.second.reference, node.second.header)
@@ -109,7 +109,9 @@ def test_the_command_finds_the_settings_beside_the_folder_but_not_for_a_copy(
 
 
 def test_a_copied_data_folder_of_a_holder_is_backed_up_only_with_no_content(
-    node: Holding, run: Run, tmp_path: Path
+    node: Holding,
+    run: Run,  # noqa: F811
+    tmp_path: Path,
 ) -> None:
     copy = shutil.copytree(node.folder / "data", tmp_path / "elsewhere/data")
     result = run("node", "backup", copy, tmp_path / "backup")
