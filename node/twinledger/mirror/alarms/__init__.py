@@ -7,4 +7,5 @@ have alarms) and `descriptions` with `correctors` and `custodians` (a row become
 `offered_alarms` has those of the twins that change hands, and `backdrops` what a chart shows behind
 its readings.
 `conditions` sums up what needs attention about a twin, with `marks` and `silences`.
+`silent_twins` finds the silences of a fleet.
 """

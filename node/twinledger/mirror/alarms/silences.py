@@ -4,45 +4,35 @@ A series is *stale* once it has missed five readings, and at least an hour. Its 
 one, or that of its last day if this is shorter, and at most a week.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, islice
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
-from sqlalchemy import Double, Select, case, cast, func, or_, select, tuple_
+from sqlalchemy import Double, FromClause, and_, case, cast, or_, select
 
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
-from twinledger.mirror.alarms import coverage
-from twinledger.mirror.database import episode_schema, schema
+from twinledger.mirror.database import schema
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading import path_values
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
-from twinledger.mirror.reading.filtering import model_scope
-from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
-from twinledger.mirror.reading.sql import bindings, rights
+from twinledger.mirror.reading.sql import bindings
+from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet
-from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.rules.definitions import FAMILY
 from twinledger.twins.rules.expressions import RELATED, Node, related_path
 from twinledger.twins.rules.records import split_version_name
 
 _MISSED_READINGS: Final = 5
 _INTERVAL_US_MAX: Final = 7 * DAY_US
 _INPUTS_MAX: Final = 50
-_SMALL_FLEET: Final = 50
-_EXAMINED_MAX: Final = 50
 _SERIES_MAX: Final = 200
-_SUSPECTS_MAX: Final = 30
-_SILENT_MAX: Final = 25
-_PRIVATE_MAX: Final = 2_000
-_TRACK: Final = episode_schema.tracks.c
 
 
 class Silence(NamedTuple):
@@ -51,23 +41,6 @@ class Silence(NamedTuple):
     twin_id: str
     key: str
     since_us: int | None
-
-
-class Outlook(NamedTuple):
-    """How much the lack of alarms says about all twins that a reader sees.
-
-    Attributes:
-        has_rules: Whether the ledger has a rule that raises alarms, and that binds some twin.
-        sees_all: Whether the reader may read everything.
-        is_whole: Whether each twin was examined. In a large fleet, `silent` can miss some.
-        silent: The first few twins with a stale or empty series that such a rule reads.
-    """
-
-    has_twins: bool
-    has_rules: bool
-    sees_all: bool
-    is_whole: bool
-    silent: list[str]
 
 
 class _Span(NamedTuple):
@@ -100,7 +73,9 @@ def of_twin(view: View, twin: TwinRecord) -> Silence | None:
     if twin.retired:
         return None
     rules = watching(view, twin).values()
-    needed = {it for rule in rules for it in _inputs(view, twin, {*rule.paths} - _optional(rule))}
+    needed = {
+        it for rule in rules for it in _inputs(view, twin, {*rule.paths} - optional_paths(rule))
+    }
     inputs = sorted({it for rule in rules for it in _inputs(view, twin, rule.paths)})[:_INPUTS_MAX]
     series = [it for it in inputs if is_series(it[1])]
     silent = {it: silence for it in inputs if (silence := _silence(view, *it))}
@@ -132,7 +107,8 @@ def _inputs(view: View, twin: TwinRecord, paths: Iterable[str]) -> Iterator[tupl
         yield from (it for it in pairs if view.visibility.reads(TwinId(it[0]), it[1]))
 
 
-def _optional(rule: Condition) -> set[str]:
+def optional_paths(rule: Condition) -> set[str]:
+    """Returns the paths whose absence a rule expects."""
     return {*rule.silent, *_tested(rule.node)}
 
 
@@ -155,7 +131,7 @@ def _silence(view: View, twin_id: str, path: str) -> Silence | None:
         return (
             None if has_parts or _has_value(view, twin_id, path) else Silence(twin_id, path, None)
         )
-    span = max(_spans(view, twin_id, _with_parents(path)), key=lambda it: it.stale_us, default=None)
+    span = max(_spans(view, twin_id, with_parents(path)), key=lambda it: it.stale_us, default=None)
     if span and _is_stale(view, span):
         return Silence(twin_id, span.key, span.latest_us)
     is_there = span and (span.key == path or _has_value(view, twin_id, path))
@@ -178,10 +154,14 @@ def _is_stale(view: View, span: _Span) -> bool:
         day = {"twin_id": span.twin_id, "period": "day", "from_us": day_us}
         query = select(schema.totals.c["count"]).filter_by(**day)
         count = view.scalar(query.filter_by(series=span.key.removeprefix(SERIES_PREFIX))) or 0
-    return count > 1 and age_us > _MISSED_READINGS * DAY_US // count
+    return _misses_its_rhythm(age_us, count)
 
 
-def _with_parents(path: str) -> list[str]:
+def _misses_its_rhythm(age_us: int, count_of_last_day: int) -> bool:
+    return count_of_last_day > 1 and age_us > _MISSED_READINGS * DAY_US // count_of_last_day
+
+
+def with_parents(path: str) -> list[str]:
     """Returns the series that a path can be in, since a rule may read a field of a sample."""
     return [path.rsplit("/", cuts)[0] for cuts in range(path.count("/"))]
 
@@ -214,78 +194,46 @@ def _private_spans(view: View, private: Sequence[Bound]) -> Iterator[_Span]:
             yield _Span(it.twin_id, it.key, 1, it.bindings[-1].from_us, it.bindings[-1].from_us)
 
 
-def outlook(view: View) -> Outlook:
-    """Examines each twin of a small fleet. In a large one, queries name the suspects."""
-    version = schema.rule_versions.c
-    raising = select(version.rule, version.version).where(version.text.contains("raise "))
-    tracks = select(_TRACK.twin_id, _TRACK.peak_path).where(_TRACK.until_height == 0)
-    with coverage.opened_stores(view) as stores:
-        files = (it.connection for it in stores if it.is_private)
-        private = [row for it in files for row in it.execute(tracks.limit(_PRIVATE_MAX))]
-    tracks = tracks.where(tuple_(_TRACK.rule, _TRACK.rule_version).in_(raising))
-    first = view.row(tracks.limit(1))
-    ids = Selection.of(view, Filter(retired=False)).ids().limit(_SMALL_FLEET + 1)
-    suspects: Iterable[str] = sorted(it for (it,) in view.rows(ids))
-    if not (is_whole := len([*suspects]) <= _SMALL_FLEET):
-        suspects = chain(
-            _stale(view, tracks), _stale_in_private(view, private), _empty(view, raising)
-        )
-    twins = (view.twin(it) for it in islice(dict.fromkeys(suspects), _EXAMINED_MAX))
-    silent = (str(it.twin_id) for it in twins if watching(view, it) and of_twin(view, it))
-    named = [*islice(silent, _SILENT_MAX)]
-    has_twins = bool(Selection.of(view, EVERY_TWIN).count(1))
-    return Outlook(
-        has_twins, bool(first or private or named), view.visibility.whole, is_whole, named
-    )
+def recent_among(view: View, private: Sequence[Bound]) -> list[Bound]:
+    """Returns those of many private series that have readings, and are not stale."""
+    now_us, by_name = view.visibility.time_us, {(it.twin_id, it.key): it for it in private}
+    recent, by_day = list[Bound](), defaultdict[int, list[_Span]](list)
+    for span in _private_spans(view, private):
+        if now_us - span.latest_us <= HOUR_US:
+            recent.append(by_name[span.twin_id, span.key])
+        elif span.stale_us >= now_us:
+            by_day[span.latest_us // DAY_US * DAY_US].append(span)
+    for day_us, spans in by_day.items():
+        series = [by_name[it.twin_id, it.key] for it in spans]
+        sums = fleet.sums(view, series, Period.of(day_us, day_us + DAY_US))
+        for span, bound in zip(spans, series, strict=True):
+            count = sums[bound.number].samples if bound.number in sums else 0
+            if not _misses_its_rhythm(now_us - span.latest_us, count):
+                recent.append(bound)
+    return recent
 
 
-def _stale(view: View, tracks: Select[Any]) -> list[str]:
-    series = schema.series.c
-    key, gaps = SERIES_PREFIX + series.name, series["count"] - 1
+def is_stale_row(view: View, series: FromClause) -> Sql:
+    """Returns a condition on a row of the table `series` that holds whenever it is stale."""
+    row, totals = series.c, alias(schema.totals, "stale")
     # As doubles, since the difference of two stated times may not fit in 64 bits.
-    age_us = view.visibility.time_us - cast(series.latest_us, Double)
-    length_us = cast(series.latest_us, Double) - series.earliest_us
-    interval_us = case((gaps > 0, length_us / gaps), else_=float(DAY_US))
-    is_read = select(schema.rule_inputs).filter_by(rule=_TRACK.rule, version=_TRACK.rule_version)
-    beginning = func.substr(schema.rule_inputs.c.path + "/", 1, func.length(key) + 1)
-    is_read = is_read.where(beginning == key + "/").correlate_except(schema.rule_inputs)
-    query = select(series.twin_id).where(
-        series.latest_us < view.visibility.time_us - HOUR_US,
-        or_(age_us > _MISSED_READINGS * interval_us, age_us > _MISSED_READINGS * _INTERVAL_US_MAX),
-        tracks.where(_TRACK.twin_id == series.twin_id, is_read.exists()).exists(),
-        ~select(schema.twins).filter_by(twin_id=series.twin_id, retired=True).exists(),
-        rights.reads(view, series.twin_id, key),
+    age_us = view.visibility.time_us - cast(row.latest_us, Double)
+    length_us = cast(row.latest_us, Double) - row.earliest_us
+    mean_us = case((row["count"] > 1, length_us / (row["count"] - 1)), else_=float(DAY_US))
+    has_rhythm = or_(row["count"] >= _MISSED_READINGS, age_us > DAY_US)
+    last_day = select(totals.c["count"]).where(
+        totals.c.twin_id == row.twin_id,
+        totals.c.series == row.name,
+        totals.c.period == "day",
+        totals.c.from_us.between(row.latest_us - DAY_US + 1, row.latest_us),
+        totals.c["count"] > 1,
+        (age_us + 1) * totals.c["count"] > _MISSED_READINGS * DAY_US,
     )
-    return [it for (it,) in view.rows(query.limit(_SUSPECTS_MAX))]
-
-
-def _stale_in_private(view: View, tracks: Sequence[Any]) -> list[str]:
-    by_key = dict[str, list[str]]()
-    for twin_id, key in tracks:
-        by_key.setdefault(key, []).append(twin_id)
-    private = [it for key, twin_ids in by_key.items() for it in bindings.among(view, key, twin_ids)]
-    spans = _private_spans(view, private)
-    return [it.twin_id for it in spans if it.stale_us < view.visibility.time_us][:_SUSPECTS_MAX]
-
-
-def _empty(view: View, raising: Select[Any]) -> Iterator[str]:
-    """Yields twins that lack a series which a rule for their model or for themselves reads."""
-    twin, series, version = schema.twins.c, schema.series.c, schema.rule_versions.c
-    newest = raising.add_columns(version.scope).order_by(version.height.desc())
-    rows = view.rows(newest.limit(_SUSPECTS_MAX))
-    wanted = {(scope, condition_of(view, *it).peak_path) for *it, scope in rows}
-    for scope, path in sorted(it for it in wanted if is_series(it[1])):
-        sort, _, subject = scope.partition("/")
-        models = model_scope.family_of(view, subject) if scope.startswith(FAMILY) else {subject}
-        names = [it.removeprefix(SERIES_PREFIX) for it in _with_parents(path)]
-        stored = select(func.sum(schema.twin_counts.c["count"]))
-        total = view.scalar(stored.where(schema.twin_counts.c.model.in_(sorted(models))))
-        if total and total == view.scalar(select(func.count()).where(series.name.in_(names))):
-            continue  # as many series as twins, which is the usual case and quick to see
-        own = select(series.name).where(series.twin_id == twin.twin_id, series.name.in_(names))
-        query = select(twin.twin_id).where(
-            twin.twin_id == subject if sort == "twin" else twin.model.in_(sorted(models)),
-            *(~twin.retired, ~own.exists(), ~bindings.is_private(view, twin.twin_id, path)),
-            rights.sees(view, twin.twin_id),
-        )
-        yield from (it for (it,) in view.rows(query.limit(_SUSPECTS_MAX)))
+    return and_(
+        row.latest_us < view.visibility.time_us - HOUR_US,
+        or_(
+            and_(has_rhythm, age_us > _MISSED_READINGS * (mean_us - 1)),
+            age_us > _MISSED_READINGS * _INTERVAL_US_MAX,
+            last_day.correlate_except(totals).exists(),
+        ),
+    )

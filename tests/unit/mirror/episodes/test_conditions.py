@@ -19,7 +19,7 @@ from tests.support.mirror.episodes import (
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
-from twinledger.mirror.alarms import conditions, silences
+from twinledger.mirror.alarms import conditions, silent_twins
 from twinledger.mirror.alarms.conditions import Calm
 from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.portal.explorer import conditions as wording
@@ -44,16 +44,16 @@ def words_of(box, **options):
 
 def test_a_twin_is_clear_only_if_a_rule_watches_recent_readings(box):
     assert condition(box).calm is Calm.UNWATCHED
-    assert not ask(box, silences.outlook).has_rules
+    assert not ask(box, silent_twins.outlook).has_rules
     box.adopt()
     assert condition(box).calm is Calm.EMPTY
-    assert ask(box, silences.outlook).silent == ["box"]
+    assert ask(box, silent_twins.outlook).silent == ["box"]
     box.send([(0, 4.0), (10, 4.0)])
     assert (condition(box).calm, condition(box).silence.since_us) == (Calm.STALE, at(10))
-    assert ask(box, silences.outlook).silent == ["box"]
+    assert ask(box, silent_twins.outlook).silent == ["box"]
     box.send(RECENT)
     assert (condition(box).calm, condition(box).is_troubled) == (Calm.CLEAR, False)
-    assert ask(box, silences.outlook) == (True, True, True, True, [])
+    assert ask(box, silent_twins.outlook) == (True, True, True, True, [])
 
 
 def test_fresh_readings_of_another_series_do_not_hide_a_stale_watched_one(public):
@@ -67,7 +67,7 @@ def test_fresh_readings_of_another_series_do_not_hide_a_stale_watched_one(public
 def test_a_single_reading_is_stale_after_five_days(public, days, silent):
     public.adopt()
     public.send([(NOW - days * 24 * 60, 4.0)])
-    assert ask(public, silences.outlook).silent == silent
+    assert ask(public, silent_twins.outlook).silent == silent
 
 
 def test_readings_that_wait_for_their_check_are_not_called_clear(public):
@@ -88,7 +88,7 @@ def test_a_reader_without_the_alarms_or_the_readings_is_not_told_that_all_is_wel
     let_guest_read(public, *paths)
     assert condition(public, identity=GUEST).calm is calm
     assert bool(condition(public, identity=GUEST).silence) == (paths == ["telemetry"])
-    assert not ask(public, silences.outlook, identity=GUEST).sees_all
+    assert not ask(public, silent_twins.outlook, identity=GUEST).sees_all
 
 
 def test_a_new_reader_is_not_told_that_a_series_has_no_reading_yet(private):
@@ -190,11 +190,10 @@ def test_a_cause_is_worded_only_if_that_cannot_mislead(public, text, expected):
     assert words_of(public)[1].startswith(expected)
 
 
-@pytest.fixture(params=[50, 0], ids=["small", "large"])
-def silent(request, public, monkeypatch):
-    """Returns the twins that the overview names, by examining all or by its queries."""
-    monkeypatch.setattr(silences, "_SMALL_FLEET", request.param)
-    return lambda: ask(public, silences.outlook).silent
+@pytest.fixture
+def silent(public):
+    """Returns the twins that the overview names."""
+    return lambda: ask(public, silent_twins.outlook).silent
 
 
 def test_any_series_that_a_rule_reads_can_be_stale(public, silent):
@@ -214,16 +213,43 @@ def test_a_field_is_missing_stale_or_recent_with_its_series(public, silent):
     assert (condition(public).calm, silent()) == (Calm.CLEAR, [])
 
 
-def test_a_rule_without_its_limit_or_its_probe_is_not_called_clear(public):
+def test_a_rule_without_its_limit_or_its_probe_is_not_called_clear(public, silent):
     public.adopt("when related(probe).telemetry.heat > reported.limit then raise warm")
     public.run(op.create_twin("p1"), op.relate("box", "probe", "p1"))
     assert condition(public).silence == ("box", "reported/limit", None)
+    assert silent() == ["box"]
     public.run(op.update_twin("box", set={"limit": 8}))
     assert words_of(public) == ["No readings", "No reading of heat from p1 yet."]
+    assert silent() == ["box"]
     public.send(RECENT, twin_id="p1")
-    assert condition(public).calm is Calm.CLEAR
+    assert (condition(public).calm, silent()) == (Calm.CLEAR, [])
     public.run(op.unrelate("box", "probe", "p1"))
-    assert condition(public).calm is Calm.EMPTY
+    assert (condition(public).calm, silent()) == (Calm.EMPTY, ["box"])
+
+
+def test_a_twin_whose_rule_reads_no_series_is_silent_once_all_its_series_are(box):
+    box.adopt("when has(reported.fault) then raise broken")
+    assert ask(box, silent_twins.outlook).silent == []
+    box.send([(0, 4.0), (10, 4.0)])
+    assert ask(box, silent_twins.outlook).silent == ["box"]
+    box.send(RECENT)
+    assert ask(box, silent_twins.outlook).silent == []
+
+
+def test_every_silent_twin_of_a_large_fleet_is_found_without_examining_the_others(box, monkeypatch):
+    box.adopt()
+    box.send(RECENT)
+    twin_ids = [f"box-{number:02}" for number in range(90)]
+    box.run(*(op.create_twin(each, model=MODEL) for each in twin_ids))
+    for twin_id in twin_ids[:30]:
+        box.send(RECENT, twin_id=twin_id)
+    for twin_id in twin_ids[30:40]:
+        box.send([(0, 4.0), (10, 4.0)], twin_id=twin_id)
+    monkeypatch.setattr(silent_twins, "_IN_VAIN_MAX", 1)
+    outlook = ask(box, silent_twins.outlook)
+    assert (outlook.silent, outlook.is_whole) == (twin_ids[30:], True)
+    first = ask(box, silent_twins.outlook, limit=5)
+    assert (first.silent, first.is_whole) == (twin_ids[30:35], False)
 
 
 def test_a_value_whose_presence_a_rule_tests_may_be_missing(public):
@@ -237,6 +263,7 @@ def test_one_old_sample_does_not_hide_a_silence(box):
     box.send([(-400 * 24 * 60, 4.0)])
     box.send([(100 + it, 4.0) for it in range(60)])
     assert condition(box).calm is Calm.STALE
+    assert ask(box, silent_twins.outlook).silent == ["box"]
 
 
 def test_rules_that_bind_no_twin_neither_make_nor_hide_a_mark(public, monkeypatch):

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.mirror.alarms import silences
+from twinledger.mirror.alarms import silences, silent_twins
 from twinledger.mirror.alarms.conditions import Calm, Troubled, troubled
 from twinledger.mirror.graphs import maps, routes
 from twinledger.mirror.graphs.maps import Map, Scale
@@ -85,7 +85,7 @@ class _Attention(NamedTuple):
 
 def _attention(view: View, where: Filter, plan: Map) -> _Attention:
     """Returns the troubled twins, and the map's others that are silent, hidden or not checked."""
-    every, outlook = troubled(view, where), silences.outlook(view)
+    every, outlook = troubled(view, where), silent_twins.outlook(view, where, _EXAMINED_MAX + 1)
     others = {*plan.twin_ids}.difference(every.twin_ids)
     has_suspects = outlook.silent or every.doubts or not outlook.sees_all
     ids = sorted(others if has_suspects else (), key=lambda it: (it not in outlook.silent, it))

@@ -3,7 +3,7 @@
 from typing import Final, NamedTuple
 
 from twinledger.mirror.alarms import conditions as alarm_conditions
-from twinledger.mirror.alarms import silences
+from twinledger.mirror.alarms import silent_twins
 from twinledger.mirror.alarms.conditions import Troubled
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import consortium, history, overview
@@ -24,13 +24,15 @@ _RECENT: Final = 6
 class _Attention(NamedTuple):
     troubled: Troubled
     first: list[Described]
-    outlook: silences.Outlook
+    outlook: silent_twins.Outlook
 
 
 def _attention(view: View) -> _Attention:
     troubled = alarm_conditions.troubled(view)
     first = conditions.of_twins(view, troubled.twin_ids[:_TROUBLED])
-    return _Attention(troubled, [*first.values()], silences.outlook(view))
+    return _Attention(
+        troubled, [*first.values()], silent_twins.outlook(view, limit=_SILENT_NAMED + 1)
+    )
 
 
 def _counts(view: View, progress: Progress) -> tuple[overview.Overview, str]:
@@ -59,7 +61,7 @@ async def show(visit: Visit) -> None:
     await visit.show(inbox_link, figures, recent)
 
 
-def _headline(troubled: Troubled, outlook: silences.Outlook) -> tuple[str, str]:
+def _headline(troubled: Troubled, outlook: silent_twins.Outlook) -> tuple[str, str]:
     """Returns the first words of the page, and the state that they stand for."""
     if twin_ids := troubled.twin_ids:
         count = f"{'At least ' * troubled.has_more}{plural(len(twin_ids), 'twin')}"

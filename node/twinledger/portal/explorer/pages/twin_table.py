@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, twin_name
-from twinledger.mirror.alarms import silences
+from twinledger.mirror.alarms import silent_twins
 from twinledger.mirror.alarms.conditions import TOO_MANY, Troubled, troubled
 from twinledger.mirror.reading import path_values, twins
 from twinledger.mirror.reading.answers import ListedTwin, Page, Value, is_series
@@ -74,8 +74,8 @@ def _troubled_first(
     if not (count.isascii() and count.isdecimal() and len(count) < len(str(INT_MAX))):
         raise LedgerError(Code.BAD_CURSOR, "it belongs to another order")
     if last_id or int(count) + _PAGE >= len(first):  # the silent twins follow the troubled ones
-        silent = twins.among(view, where, silences.outlook(view).silent)
-        first = [*dict.fromkeys([*first, *sorted(silent)])]
+        silent = silent_twins.outlook(view, where).silent
+        first = [*dict.fromkeys([*first, *silent])]
     skipped = len(first) if last_id else int(count)
     twin_ids = [*first[skipped : skipped + _PAGE + 1]]
     if len(twin_ids) <= _PAGE:
