@@ -161,9 +161,10 @@ class Courier(Runner):
         accepted = self._doubt.accepted if number is None else None
         may_pass = number is not None or (accepted and delivery.position < accepted.position)
         is_noticed = delivery.position.height <= book.span(number).noticed_height
+        needs_notice = loss in (Loss.UNREADABLE, Loss.WITHDRAWN) and not is_noticed
         reason: str | None = loss
         failure = None
-        if loss is None or (loss is Loss.UNREADABLE and not is_noticed):
+        if loss is None or needs_notice:
             failure = await self._post_in_turn(number, delivery)
         if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE and loss is None:
             if delivery.split is not None:
@@ -176,7 +177,7 @@ class Courier(Runner):
                 return failure
             reason = reason or failure.reason
             self._impatient_until_s = self._mirror.clock_s() + _IMPATIENT_S
-        if loss is Loss.UNREADABLE and not is_noticed:
+        if needs_notice:
             book.change(number, noticed_height=batch.height)
         book.change(number, gap=delivery.gap)
         if reason is not None:

@@ -53,6 +53,8 @@ class Loss(StrEnum):
     """Why the events of a transaction are not all sent. Of several, the first here counts."""
 
     UNREADABLE = "no longer readable"
+    WITHDRAWN = "its owner withdrew the right"
+    """The twin is another member's. No other company may be able to stop a webhook."""
     TRANSFERRED = "its twin was transferred"
     """The event `twin.transferred` or `twin.handed_over` says that events may be missing."""
     UNCERTAIN = "perhaps no longer readable"
@@ -167,12 +169,16 @@ def with_parts(twin_ids: Sequence[str], operations: Iterable[Operation]) -> list
     return [*twin_ids, *(it.hand_over.twin_id for it in operations if it.hand_over.container)]
 
 
-def _certain(view: View, twin_ids: Iterable[str], height: int) -> Loss:
+def _certain(view: View, twin_ids: Sequence[str], height: int) -> Loss:
     is_announced = any(
         transfers.is_announced(view, each, height) or hand_overs.is_announced(view, each, height)
         for each in twin_ids
     )
-    return Loss.TRANSFERRED if is_announced else Loss.UNREADABLE
+    if is_announced:
+        return Loss.TRANSFERRED
+    twins = filter(None, (find_twin(view.state, TwinId(each)) for each in twin_ids))
+    is_foreign = any(twin.owner != view.reader.member for twin in twins)
+    return Loss.WITHDRAWN if is_foreign else Loss.UNREADABLE
 
 
 def _updates_after(cursor: Cursor, height: int, kinds: Sequence[EventKind] | None) -> Select[Any]:

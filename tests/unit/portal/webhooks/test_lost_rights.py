@@ -111,7 +111,7 @@ def test_no_notice_comes_for_events_that_the_webhook_does_not_ask_for(scene):
 
 
 @pytest.mark.parametrize("end", ["expiry", "fleet expiry", "deletion", "fleet deletion"])
-def test_every_end_of_a_grant_is_noticed(either, end):
+def test_every_end_of_another_members_grant_is_noticed_and_stops_nothing(either, end):
     either.run(op.create_twin("pump", model="Pump"))
     expires_us = either.now_us() + 60 * SECOND_US
     grant = op.rule(METER, [Permission.READ], expires_at=Timestamp(expires_us))
@@ -123,7 +123,6 @@ def test_every_end_of_a_grant_is_noticed(either, end):
         events=["alarms"],
         after=either.height,
         mirror=clock,
-        skip_unreadable=True,
     )
     either.run(op.raise_event("pump", "leak"))
     if end == "deletion":
@@ -241,7 +240,7 @@ def test_an_entry_stays_under_another_identity_until_one_can_read_it(either):
     either.deliver(courier)
     either.stop(courier)
     other = either.courier(identity="maker/meter", events=["alarms"])
-    assert resend(either, other) == (["events.skipped"], [("no longer readable", 1)])
+    assert resend(either, other) == (["events.skipped"], [("its owner withdrew the right", 1)])
     assert resend(either, either.courier(events=["alarms"])) == (["secret"], [])
 
 
