@@ -2,15 +2,19 @@
 
 import pytest
 
-from tests.support.exchange.epcis import PARTIES, document
+from tests.support.exchange.epcis import PARTIES, document, event, new_box
 from twinledger import testing
 
 
 @pytest.fixture(scope="package")
-def site():
+def site(tmp_path_factory):
     with testing.TestLedger(["maker", "polar", "swift"], protocol=3) as made:
         for name in ("maker/dock", "polar/driver", "swift/driver"):
             made.admit(name)
+        # A log that has private events would begin its public series only with `public`.
+        first = document(tmp_path_factory.mktemp("first"), event(0, epcList=[new_box()[0]]))
+        imports = made.client("maker/dock").imports
+        imports.run(imports.plan(first, parties=PARTIES))
         yield made
 
 

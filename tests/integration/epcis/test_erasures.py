@@ -179,7 +179,7 @@ def test_a_box_whose_facts_were_erased_can_be_shipped_later(site, tmp_path):
     later = datetime.fromtimestamp(erased.to_us // 10**6 + 1, UTC).isoformat()
     shipping = passage(0, "shipping", box, "maker", "polar") | {"eventTime": later}
     parties = {GLNS[each]: each for each in site.members}
-    result = maker.imports.load(document(tmp_path, shipping), parties=parties)
+    result = maker.imports.load(document(tmp_path, shipping), parties=parties, public=True)
     assert "1 hand-over" in str(result.recorded)
 
 

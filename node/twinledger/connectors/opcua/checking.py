@@ -167,7 +167,7 @@ async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str
                 private[twin_id, readers] |= unit
         changes = [*map(operations.create_twin, missing), *public]
         for batch in batches(changes, _OPERATIONS_PER_TRANSACTION):
-            await ledger.submit(*batch)
+            await ledger.submit(*batch, public=settings.outbox.public)
         await _note_private(ledger, private)
     return missing, len(public), sum(map(len, private.values()))
 

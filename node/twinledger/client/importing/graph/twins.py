@@ -44,6 +44,12 @@ _EARLIER_MODEL: Final = advising(
     " migrate the twin, and import again",
     "skip_refused",
 )
+_BESIDE_PRIVATE: Final = advising(
+    "the twin has private data, and this would be a new, public property; --public shows it to"
+    " every member for ever, and --ignore leaves out a column",
+    "public ignore",
+    Code.PROPERTY_IS_PRIVATE,
+)
 _MODEL_MISSING: Final = "the model is not registered; add its DTDL file or folder to the import"
 _BELOW: Final = "a property lies below another one"
 _LATE_LABELS: Final = "types of twins that exist without one, since a label cannot be added later"
@@ -187,6 +193,7 @@ class TwinComparison:
             previous = _value_at(stored, key)
             if previous is ABSENT:
                 added += 1
+                _refuse_new(twin, key, stored, is_public=comparison.is_public)
             elif identity(previous) == identity(value):
                 comparison.present["properties"] += 1
                 continue
@@ -335,6 +342,15 @@ def _refuse_private(twin: Twin, key: Key, *, is_public: bool) -> None:
             raise _RefusedError(
                 advising(cause, options, Code.PROPERTY_IS_PRIVATE), path_name(key[1])
             )
+
+
+def _refuse_new(twin: Twin, key: Key, stored: _Values, *, is_public: bool) -> None:
+    """Refuses a new property beside private data. A new field of a public object is none."""
+    if is_public or not (twin.contents or twin.private_series):
+        return
+    section, path = key
+    if not any((section, above) in stored for above in paths_above(path)):
+        raise _RefusedError(_BESIDE_PRIVATE, path_name(path))
 
 
 def _value_at(stored: _Values, key: Key) -> Any:

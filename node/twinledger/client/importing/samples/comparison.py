@@ -65,7 +65,7 @@ _REPLACED: Final = advising(
     "on_conflict correct",
 )
 _BESIDE_PRIVATE: Final = advising(
-    "the twin has private series, and this would be a new, public one; name its readers to keep it"
+    "the twin has private data, and this would be a new, public series; name its readers to keep it"
     " private; --public shows it to every member for ever, and --ignore leaves it out",
     "public ignore",
 )
@@ -207,6 +207,8 @@ class SampleComparison:
         if self._private and not comparison.is_public and self._private.may_be_oversight(series):
             return _BESIDE_PRIVATE
         known = [each.name for each in twin.series] if twin else []
+        if twin and twin.contents and not comparison.is_public and series.path not in known:
+            return _BESIDE_PRIVATE
         if series.path not in known:
             self._new_series[twin_id] += 1
             if len(known) + self._new_series[twin_id] > (limit := comparison.limits.max_properties):

@@ -143,7 +143,7 @@ class PrivatePlan:
     def may_be_oversight(self, series: StagedSeries) -> bool:
         """Returns whether a file would begin a public series on a twin with private ones."""
         has_private = bool(self._known.twins[series.twin_id].number)
-        return has_private and not series.is_from_ledger and self._terms(series).is_new_and_public
+        return has_private and self._terms(series).is_new_and_public
 
     def is_bound(self, series: StagedSeries) -> bool:
         """Returns whether a series may have private samples."""
