@@ -108,12 +108,19 @@ class AuthorWork:
     size: int
     keys: set[bytes]
 
-    def __init__(self, author: IdentityRecord, own: int = 0, rules: int = 0) -> None:
+    def __init__(
+        self,
+        author: IdentityRecord,
+        own: int = 0,
+        rules: int = 0,
+        size: int = 0,
+        keys: set[bytes] | None = None,
+    ) -> None:
         self.author = author
         self.own = own
         self.rules = rules
-        self.size = 0
-        self.keys = set()
+        self.size = size
+        self.keys = set() if keys is None else keys
 
     def growth(self, writes: Mapping[bytes, bytes | None], before: StateView) -> int:
         """Returns by how much a block's `writes` lengthen the records of `keys`."""

@@ -32,6 +32,7 @@ pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning
 ASK = ("--ask", "--reason", "agreed by phone")
 SELLER, BUYER = "utility/admin", "maintenance/admin"
 PARTNER = "member:maintenance:operator"
+WITH_PARTY = "ends only with maintenance protects nothing"  # as protocol 2 needs it
 
 
 class World(NamedTuple):
@@ -83,7 +84,8 @@ def model(name: str, **more: Any) -> dict[str, Any]:
 def test_a_buyer_reads_the_rule_that_comes_with_a_twin_and_ends_it_only_with_its_party(
     world: World, tmp_path: Path
 ):
-    rule = 'rule cycles for model "Sold" follows the twin ends only with utility require n < 9'
+    terms = "follows the twin ends only with utility protects nothing"
+    rule = f'rule cycles for model "Sold" {terms} require reported.n < 9'
     world.utility.rules.add(rule, accept=True)
     world.utility.twins.create("sold-1", model="Sold", set={"n": 1})
     file, key = tmp_path / "sale.jsonl", world.layout.key_file(BUYER)
@@ -141,7 +143,7 @@ def test_the_sdk_lists_the_rules_of_a_sale_and_a_disabled_rule_keeps_the_twins_i
 
 
 def test_an_owner_reads_the_terms_first_and_needs_the_party_for_another_version(world: World):
-    rule = 'rule mute for model "Mute" ends only with maintenance when silent(reported.on) for {}h'
+    rule = f'rule mute for model "Mute" {WITH_PARTY} when silent(reported.on) for {{}}h'
     for hours in (1, 2):
         world.partner.rules.add(f"{rule.format(hours)} then raise offline")
     output = world.type("rule", "accept", "maintenance/mute@1", "--explain")
@@ -195,7 +197,7 @@ def test_a_recall_says_how_far_it_came_and_is_finished_by_following_the_advice(w
 
 
 def test_a_notice_is_no_firing_and_is_closed_only_with_the_parties(world: World):
-    rule = "ends only with maintenance when telemetry.t > 8 then set n = 1 on feeds"
+    rule = f"{WITH_PARTY} when telemetry.t > 8 then set reported.n = 1 on feeds"
     world.utility.rules.add(f'rule noted for model "Noted" {rule}', accept=True)
     for twin_id in ("noted-1", "noted-2", "noted-3"):
         world.utility.twins.create(twin_id, model="Noted")
@@ -239,7 +241,7 @@ def test_only_a_rule_that_really_ends_or_misses_samples_is_warned_of(world: Worl
     ledger.models.add([model("Tub;1"), model("Tub;2", contents=level)])
     scope = f'for model "{base}" and subtypes'
     world.partner.rules.add(f"rule loose {scope} require !has(level) || level < 9")
-    world.partner.rules.add(f"rule firm {scope} ends only with maintenance require !has(level)")
+    world.partner.rules.add(f"rule firm {scope} {WITH_PARTY} require !has(level)")
     ledger.catch_up()
     ledger.twins.create("tub-1", model=base)
     assert not warned(ledger.rules.accept, "maintenance/loose@1")

@@ -252,7 +252,7 @@ def test_a_state_is_retained_and_has_no_private_value(connector, broker, ledger)
     ledger.twins.create("valve-1", set={"turns": 1})
     ledger.twins.update("valve-1", set={"code": "secret"}, readers=[f"identity:{GATEWAY}"])
     with Device(broker, "plant/valve-1/state") as device:
-        ledger.twins.update("valve-1", increment={"turns": 2}, desired={"open": True})
+        ledger.twins.update("valve-1", increment={"turns": 2}, desired={"open": True}, public=True)
         while not json.loads(device.receive().payload)["desired"]:
             pass
     with Device(broker, "plant/valve-1/state") as later:

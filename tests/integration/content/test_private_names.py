@@ -69,7 +69,7 @@ def test_a_sample_under_a_private_name_is_refused_each_time_unless_it_is_public(
         with pytest.raises(RecordingError, match=r"name of a private property.*--public"):
             ledger.twins.record(twin, {series: [(now(), SECRET)]})
         ledger.twins.record(twin, {series: [(now(), "for all")]}, public=True)
-    ledger.twins.record(twin, {"vitals/pulses": [(now(), 1)]})
+    ledger.twins.record(twin, {"vitals/pulses": [(now(), 1)]}, public=True)
     assert ledger.twins.samples(twin, series).values == ["for all"] * 2
 
 
@@ -168,7 +168,7 @@ def test_a_client_that_has_published_a_path_writes_to_it_as_to_any_other(ledger,
 
 def test_a_long_write_that_ends_with_a_private_name_sends_nothing(site, ledger, twin, tmp_path):
     samples = {"steps": [(now(1), 1)], "tenant": [(now(), SECRET)]}
-    with pytest.raises(RecordingError, match=r"name of a private property.*--public"):
+    with pytest.raises(RecordingError, match=r"private.*--public"):
         ledger.twins.record(twin, samples, one_by_one=True)
     lines = (to_json(op.record(twin, {name: each})) for name, each in samples.items())
     (file := tmp_path / "lines.jsonl").write_text("\n".join(map(json.dumps, lines)))

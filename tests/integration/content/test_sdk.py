@@ -132,7 +132,9 @@ async def test_a_plain_write_of_a_value_known_to_be_private_is_never_sent(proxy:
                 with refused(Code.PROPERTY_IS_PRIVATE):
                     await ledger.twins.update("pump-2", set={path: 2})
         assert not [each for each in calls if "Submit" in each]
-        await writer.twins.update("pump-2", set={"cost/network": 2}, desired={"cost": 1})
+        await writer.twins.update(
+            "pump-2", set={"cost/network": 2}, desired={"cost": 1}, public=True
+        )
 
 
 @looped

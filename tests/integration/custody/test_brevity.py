@@ -26,7 +26,7 @@ def market(request, site):
         yield site
         return
     with testing.TestLedger(["maker", "polar"], protocol=2) as made:
-        made.client().rules.add(RULE, accept=True)
+        made.client().rules.add(RULE.replace("\nwhen", " protects nothing when"), accept=True)
         yield made
 
 
@@ -49,13 +49,17 @@ def ask_for_sale(ledger, twin_id, *options, by="maker"):
 
 
 @pytest.mark.parametrize("is_warm", [False, True])
-def test_a_sale_with_one_rule_takes_150_words_and_one_warning(market, is_warm):
+def test_a_sale_with_one_rule_takes_150_words_its_protections_and_one_warning(market, is_warm):
     twin_id = f"sold-{int(is_warm)}"
     make_box(market, twin_id, is_warm=is_warm)
     asked, number = ask_for_sale(market, twin_id)
     approved = User().type("approval", "approve", number, *access(market, "polar"))
 
-    assert len((asked + approved).split()) <= WORDS_MAX, asked + approved
+    lines = (asked + approved).splitlines()
+    protections = [line for line in lines if "needs the consent of maker" in line]
+    others = " ".join(line for line in lines if line not in protections)
+    assert len(others.split()) <= WORDS_MAX, others
+    assert len(protections) == (0 if "protects nothing" in approved else 4)
     assert (asked + approved).count("Warning") == 1
     assert asked.count("--explain") == approved.count("--explain") == 1
     alarm = "the open alarm excursion" if is_warm else "no open alarm"

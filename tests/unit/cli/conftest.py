@@ -34,6 +34,7 @@ def profile(node: FakeNode, tmp_path: Path) -> Path:
     path = tmp_path / "profile.toml"
     path.write_text(
         f'chain_id = "{node.ledger.chain_id.hex()}"\ninsecure = true\nkey = "gateway.key"\n'
+        f'trust = ["{node.name.partition("-")[0]}"]\n'
         f'[[nodes]]\nid = "{node.name}"\nclient_address = "{node.address}"\n'
         'peer_address = "127.0.0.1:1"\n'
     )

@@ -1,6 +1,7 @@
 """Reading archives: a literal one of version 1, which every release must read, and bad ones."""
 
 import zipfile
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -74,14 +75,15 @@ def test_version_1_is_read_for_ever(tmp_path: Path, is_unpacked: bool) -> None:
     assert "Authors and proofs stay with the old chain" in str(provenance)
     assert "all identities of the importing member can read all of each" in str(opened)
     values = {"a/b": 5, "c": 5.0, "d": b"hi", "e": Timestamp(7)}
+    stored = partial(TwinEntry, has_stored_model=True)
     twins, samples, later = "a/twins.jsonl", "a/samples.csv", MARCH + 3_600_000_000
     assert repr(records) == repr(
         [
             Loss("things\\u001b (not in the archive)", 3),
             Loss("updates in the archive's history, which is for reading", 1),
             ModelDocument("a/models/0001.json", VERSION_1["models/0001.json"].encode()),
-            TwinEntry(Position(twins, 1), "AHU_.201", "", values, {"c": [None]}),
-            TwinEntry(Position(twins, 2), "tank", "dtmi:utility:Tank;1", {}, {}, True, "AHU_.201"),
+            stored(Position(twins, 1), "AHU_.201", "", values, {"c": [None]}),
+            stored(Position(twins, 2), "tank", "dtmi:utility:Tank;1", {}, {}, True, "AHU_.201"),
             RelationshipEntry(Position("a/relationships.jsonl", 1), "AHU_.201", "feeds", "tank"),
             SampleRun(samples, "AHU_.201", "-x", [MARCH, later], ["on, 5", None], [2, 5], True),
             SampleRun(
