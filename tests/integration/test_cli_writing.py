@@ -212,7 +212,6 @@ def test_commands_warn_of_late_and_repeated_values(run: Run) -> None:
     for words, text in {
         "twin record drive code --csv b.csv --dry-run": "already has a sample",
         "twin set drive firmware=2 --observed-at now-1h": "in place of a newer value",
-        "twin samples drive cdoe": "has no series cdoe; it has code",
     }.items():
         (warning,) = json.loads(run(*words.split(), "--json").stdout)["warnings"]
         assert text in warning

@@ -311,8 +311,8 @@ FIRST_DAY = "--from 2020-01-01T00:00Z --to 2020-01-02T00:00Z"
         (f"pump flow {DAYS} --tz=Lima", 2, "not a time zone"),
         (f"pump flow {FIRST_DAY} --every 1d", 2, "--every needs --tz"),
         (f"pump secret {FIRST_DAY}", 0, "samples  2"),
-        (f"pump flux {FIRST_DAY}", 0, "pump has no series flux; it has flow and secret."),
-        (f"pump speed {FIRST_DAY}", 0, "speed is a property of pump, not a series"),
+        (f"pump flux {FIRST_DAY}", 1, "pump has no series flux; it has flow and secret."),
+        (f"pump speed {FIRST_DAY}", 1, "speed is a property of pump, whose values"),
         ("pump flow --from 2000-01-01T00:00Z --to 2001-01-01T00:00Z", 0, "to 2020-01-02T00:00Z."),
         (
             "pump flow --from 2000-01-01T00:00+05:30 --to 2001-01-01T00:00Z",

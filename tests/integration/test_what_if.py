@@ -450,7 +450,8 @@ def test_samples_and_totals_take_the_same_times_and_explain_a_wrong_name(world: 
     assert ledger.twins.totals("well", "level", Timestamp(0), Timestamp(HOUR_US)).count == 0
     for name in ("samples", "totals"):
         printed = world.run("twin", name, "well", "levl", "--from", "now-1h", "--to", "now")
-        assert printed.stderr == "Warning: well has no series levl; it has level.\n"
+        assert (printed.exit_code, printed.stdout) == (1, "")
+        assert "well has no series levl; it has level." in printed.stderr
 
 
 def test_a_simulation_shows_the_effects_of_rules_but_nothing_of_a_hidden_twin(world: World):

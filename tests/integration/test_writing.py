@@ -2,7 +2,6 @@
 
 import asyncio
 import pickle
-import warnings
 from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack
 from dataclasses import replace
@@ -597,17 +596,27 @@ def test_a_list_has_the_subtypes_or_names_them(ledger):
         assert [t.id for t in listing(prefix="l-", model=BIG)] == ["l-0"]
 
 
-def test_a_misspelt_series_warns_and_an_empty_period_does_not(ledger, twin):
+def test_a_misspelt_series_is_an_error_and_an_empty_period_is_not(ledger, twin):
     ledger.submit(ops.create_twin(twin), ops.record(twin, {"soh": [(START_US, 90)]}))
     day = datetime(2020, 1, 1, tzinfo=UTC), datetime(2020, 1, 2, tzinfo=UTC)
-    for series, count in (("soh", 0), ("sho", 4)):
-        with warnings.catch_warnings(
-            record=True, action="always", category=LedgerWarning
-        ) as caught:
-            ledger.twins.samples(twin, series, *day)
-            ledger.twins.totals(twin, series, *day)
-            list(ledger.twins.hourly_totals(twin, series, *day))
-            list(ledger.twins.calendar_totals(twin, series, *day, tz="UTC"))
-        assert [str(e.message) for e in caught] == [
-            f"{twin} has no series sho; it has soh."
-        ] * count
+    for count in (
+        lambda series: len(ledger.twins.samples(twin, series, *day)),
+        lambda series: len(ledger.twins.corrections(twin, series, *day)),
+        lambda series: ledger.twins.totals(twin, series, *day).count,
+        lambda series: next(iter(ledger.twins.hourly_totals(twin, series, *day))).count,
+        lambda series: next(iter(ledger.twins.calendar_totals(twin, series, *day, tz="UTC"))).count,
+    ):
+        assert count("soh") == 0
+        with pytest.raises(LedgerError, match=f"{twin} has no series sho; it has soh") as refusal:
+            count("sho")
+        assert refusal.value.code is Code.NO_SUCH_SERIES
+
+
+def test_a_series_of_the_model_is_empty_until_its_first_sample(ledger, twin):
+    contents = [{"@type": "Telemetry", "name": "soh", "schema": "double"}]
+    interface = {"@context": "dtmi:dtdl:context;3", "@type": "Interface", "contents": contents}
+    ledger.models.add(interface | {"@id": "dtmi:utility:Unread;1"})
+    ledger.twins.create(twin, model="dtmi:utility:Unread;1")
+    assert not ledger.twins.samples(twin, "soh")
+    with pytest.raises(LedgerError, match="NO_SUCH_SERIES"):
+        ledger.twins.samples(twin, "sho")

@@ -69,7 +69,9 @@ class Predictions:
             LedgerError: as `twins.samples`.
         """
         twin = await self._reads.twin(twin_id, None)
-        reader = SeriesReader(self._session, self._reads, twin_id, series)
+        reader = SeriesReader(
+            self._session, self._reads, twin_id, series, must_exist=True, must_be_whole=True
+        )
         samples = await reader.samples(start, end, twin)
         numbers = [
             (time_us, float(value))

@@ -13,7 +13,6 @@ from twinledger.arguments.forms import Time
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import Twin, TwinUpdate
@@ -34,7 +33,7 @@ if TYPE_CHECKING:
         watching,
     )
     from twinledger.client.reading import streams
-    from twinledger.client.reading.series import filled_hours, recorded_samples
+    from twinledger.client.reading.series import filled_hours, known, recorded_samples
 else:
     pages = deferred("twinledger.client.private_series.reading.pages")
     holder_calls = deferred("twinledger.client.private_series.reading.holder_calls")
@@ -43,17 +42,25 @@ else:
     watching = deferred("twinledger.client.private_series.reading.watching")
     streams = deferred("twinledger.client.reading.streams")
     filled_hours = deferred("twinledger.client.reading.series.filled_hours")
+    known = deferred("twinledger.client.reading.series.known")
     recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
 
 
 @dataclass(frozen=True, slots=True)
 class SeriesReader:
-    """The reads of one series, which `Twins` describes."""
+    """The reads of one series, which `Twins` describes.
+
+    Attributes:
+        must_exist: Whether an unknown series is an error, and not empty.
+        must_be_whole: Whether a missing segment is an error, and not a gap.
+    """
 
     session: Session
     reads: Reads
     twin_id: str
     series: str
+    must_exist: bool = False
+    must_be_whole: bool = False
 
     async def samples(
         self, start: Time | None, end: Time | None, as_of: Twin | None = None
@@ -61,9 +68,8 @@ class SeriesReader:
         """Returns the samples of a range: the newest, or those at the height of a twin."""
         query = self.session, self.reads, self.twin_id, self.series, start, end
         samples = await recorded_samples.read_samples(*query, as_of.version if as_of else INT_MAX)
-        if private := await self._private(
-            warns=not (samples or as_of), height=as_of.height if as_of else None
-        ):
+        height = as_of.height if as_of else None
+        if private := await self._private(is_empty=not samples, height=height):
             times_us = range(*recorded_samples.bounds(self.session, start, end))
             await private.add_samples(samples, times_us)
         return samples
@@ -73,14 +79,14 @@ class SeriesReader:
         times_us = range(*recorded_samples.bounds(self.session, start, end))
         query = self.reads, self.twin_id, self.series, times_us
         public = await recorded_samples.corrections_between(*query)
-        private = await self._private(warns=not public)
+        private = await self._private(is_empty=not public)
         return await private.corrections(public, times_us) if private else public
 
     async def totals(self, from_us: int, to_us: int, seconds: float | None) -> Totals:
         """Returns the totals of whole hours."""
         request = twin_requests.totals(self.twin_id, self.series, from_us, to_us)
         public = (await self.reads.totals(request, seconds))[0]
-        private = await self._private(warns=not public.count, seconds=seconds)
+        private = await self._private(is_empty=not public.count, seconds=seconds)
         return await private.totals(public) if private else public
 
     async def hours(self, from_us: int, to_us: int) -> AsyncGenerator[Totals]:
@@ -88,7 +94,7 @@ class SeriesReader:
         completed, query = None, (self.reads, self.twin_id, self.series, from_us, to_us)
         async for hours in filled_hours.every_hour(*query):
             if hours[0].from_us == from_us:
-                private = await self._private(warns=not any(each.count for each in hours))
+                private = await self._private(is_empty=not any(each.count for each in hours))
                 completed = await private.by_hour(from_us, to_us) if private else None
             for hour in map(completed, hours) if completed else hours:
                 yield hour
@@ -98,20 +104,21 @@ class SeriesReader:
         completed = None
         async for row in filled_hours.every_step(self.reads, steps):
             if row.from_us == steps[0].from_us:
-                private = await self._private(warns=not row.count)
+                private = await self._private(is_empty=not row.count)
                 completed = await private.by_hour(row.from_us, steps[-1].to_us) if private else None
             yield completed(row) if completed else row
 
     async def _private(
-        self, *, warns: bool, height: int | None = None, seconds: float | None = None
+        self, *, is_empty: bool, height: int | None = None, seconds: float | None = None
     ) -> "answers.PrivatePart | None":
-        """Returns the private part. Without one, it `warns` if the series does not exist."""
+        """Returns the private part. `is_empty` says whether the read found nothing in public."""
         record = await self.reads.private_series(self.twin_id, self.series, seconds)
         if record and (height is None or record.bindings[0].begun <= height):
             calls = holder_calls.HolderCalls(self.session, self.reads, seconds)
-            return answers.PrivatePart(pages.SeriesPages(calls, self.twin_id, record, height))
-        if warns:
-            await warn_if_no_series(self.session, self.twin_id, self.series)
+            own = pages.SeriesPages(calls, self.twin_id, record, height)
+            return answers.PrivatePart(own, must_be_whole=self.must_be_whole)
+        if is_empty and self.must_exist:
+            await known.require_series(self.session, self.reads, self.twin_id, self.series)
         return None
 
 

@@ -1,8 +1,8 @@
 """The calls of `ledger.twins` that record, correct and read samples."""
 
+import functools
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from datetime import date
-from functools import cached_property, partial
 from typing import TYPE_CHECKING, Annotated
 
 from twinledger.arguments.checking import checked_methods
@@ -50,12 +50,15 @@ class TwinSeries:
         self._writer = writer
         self._reads = reads
 
-    @cached_property
-    def _corrector(self) -> "partial[corrector_module.SeriesCorrector]":
-        return partial(corrector_module.SeriesCorrector, self._session, self._writer, self._reads)
+    @functools.cached_property
+    def _corrector(self) -> "functools.partial[corrector_module.SeriesCorrector]":
+        client = self._session, self._writer, self._reads
+        return functools.partial(corrector_module.SeriesCorrector, *client)
 
-    def _series(self, twin_id: str, series: str) -> "series_reads.SeriesReader":
-        return series_reads.SeriesReader(self._session, self._reads, twin_id, series)
+    def _series(self, twin_id: str, series: str, partial: bool) -> "series_reads.SeriesReader":
+        return series_reads.SeriesReader(
+            self._session, self._reads, twin_id, series, must_exist=True, must_be_whole=not partial
+        )
 
     async def record(
         self,
@@ -86,7 +89,7 @@ class TwinSeries:
             one_by_one: Send a transaction for each time, which is much slower. Otherwise a rule
                 of the first edition sees only the latest sample of each transaction.
             public: Record a series even if it has the name of a private property, or is new on a
-                twin with private series. Samples reach every member, and cannot be erased.
+                twin with private data. Samples reach every member, and cannot be erased.
             allow_commands: Record samples that are more than ten minutes old even if a rule then
                 sends a command or sets a desired value, today.
             timeout_seconds: How long to try each transaction.
@@ -208,13 +211,15 @@ class TwinSeries:
         series: PathName,
         start: Time | None = None,
         end: Time | None = None,
+        *,
+        partial: bool = False,
     ) -> Sequence[Correction]:
         """Returns the corrections of the samples from one time until before another, by hour.
 
         Each has only its changes within the range. They are proven, and so is that none is
-        missing. They outlive the samples' blocks.
+        missing. They outlive the samples' blocks. `partial` is as in `samples`.
         """
-        return await self._series(twin_id, series).corrections(start, end)
+        return await self._series(twin_id, series, partial).corrections(start, end)
 
     def batcher(
         self,
@@ -233,8 +238,7 @@ class TwinSeries:
 
         It sends when it has `max_samples`, when the oldest has waited `max_age_seconds`, and at
         each full hour. It tries each transaction for `timeout_seconds`, and then stops. The other
-        options are as in `record`, but it never begins an erased series again. A new series needs
-        `public` only if its name differs from a private one merely in case or separators.
+        options are as in `record`, but it never begins an erased series again.
         """
         limits = max_samples, max_age_seconds, timeout_seconds
         options = Consent(public, allow_commands, ignore_rules), Privacy.of(readers, keep, copies)
@@ -246,18 +250,22 @@ class TwinSeries:
         series: PathName,
         start: Time | None = None,
         end: Time | None = None,
+        *,
+        partial: bool = False,
     ) -> Samples:
         """Returns the samples of a series from one time until before another, in recorded order.
 
         Corrections are applied. Each hour is proven: its samples, their order, and that none is
         missing. How the samples of different hours interleave is the node's word. All are held in
-        memory. Private samples follow the public ones, hour by hour; see `Samples.gaps`.
+        memory. Private samples follow the public ones, hour by hour; see `Samples.gaps`. With
+        `partial`, a segment that no holder sends is such a gap, and not an error.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; PRUNED if no node has their blocks any more;
-                SERIES_IS_PRIVATE or SERIES_ERASED if nothing of the range can be read.
+            LedgerError: TWIN_NOT_FOUND, NO_SUCH_SERIES, ACCESS_DENIED, ANSWER_INCOMPLETE; PRUNED if
+                no node has their blocks any more; SERIES_IS_PRIVATE or SERIES_ERASED if nothing of
+                the range can be read.
         """
-        return await self._series(twin_id, series).samples(start, end)
+        return await self._series(twin_id, series, partial).samples(start, end)
 
     async def totals(
         self,
@@ -266,28 +274,29 @@ class TwinSeries:
         start: Time,
         end: Time,
         *,
+        partial: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Totals:
         """Returns the totals of a series from one full hour of UTC until before another.
 
         They are proven, and so is that no period is missing. They outlive the samples' blocks.
+        `partial` is as in `samples`.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; BAD_REQUEST for other bounds;
-                SERIES_IS_PRIVATE or SERIES_ERASED if nothing of the range can be read.
+            LedgerError: as `samples`, but never PRUNED; BAD_REQUEST for other bounds.
         """
         period = microseconds(start), microseconds(end)
-        return await self._series(twin_id, series).totals(*period, timeout_seconds)
+        return await self._series(twin_id, series, partial).totals(*period, timeout_seconds)
 
     async def hourly_totals(
-        self, twin_id: TwinName, series: PathName, start: Time, end: Time
+        self, twin_id: TwinName, series: PathName, start: Time, end: Time, *, partial: bool = False
     ) -> AsyncGenerator[Totals]:
         """Yields what `totals` returns for each hour of a range, empty hours included.
 
         They are fetched as needed, so not all at one height. Empty ones are proven too.
         """
         from_us, to_us = microseconds(start), microseconds(end)
-        async for hour in self._series(twin_id, series).hours(from_us, to_us):
+        async for hour in self._series(twin_id, series, partial).hours(from_us, to_us):
             yield hour
 
     async def calendar_totals(
@@ -299,6 +308,7 @@ class TwinSeries:
         *,
         every: str = "1d",
         tz: str,
+        partial: bool = False,
     ) -> AsyncGenerator[Totals]:
         """Yields what `totals` returns for each day, week or month of a zone, empty ones included.
 
@@ -311,11 +321,12 @@ class TwinSeries:
             end: The end, which is excluded.
             every: Such as `6h`, `1d`, `1w` (from Monday), `1mo` or `1y`.
             tz: Such as `Europe/Berlin`, `UTC` or `+02:00`.
+            partial: As in `samples`.
 
         Raises:
             LedgerError: as `totals`. BAD_REQUEST comes before the first period, also in a zone
                 whose days do not begin at a full hour of UTC.
         """
         requests = twin_requests.calendar_periods(twin_id, series, (start, end), every, tz)
-        async for totals in self._series(twin_id, series).steps(requests):
+        async for totals in self._series(twin_id, series, partial).steps(requests):
             yield totals

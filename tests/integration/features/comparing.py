@@ -21,7 +21,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.testing import TestLedger
 
 PATIENCE_S = float(os.environ.get("TWINLEDGER_WALK_PATIENCE_S", WITHIN_S))
-_REFUSALS = ("SERIES_IS_PRIVATE", "SERIES_ERASED")
+_REFUSALS = ("SERIES_IS_PRIVATE", "SERIES_ERASED", "NO_SUCH_SERIES")
 _MEAN = re.compile(rb'"mean": ?[0-9.]+')
 """That of some values can equal another. That of a single one comes with its minimum."""
 _PASSING = ("MIRROR_NOT_READY", "CONNECTION_LOST")
@@ -137,10 +137,10 @@ class Comparison:
         twins, series = self.companies.client(member).twins, twin.series[name]
         pairs = series.pairs(member)
         try:
-            totals = twins.totals(twin.id, name, *self._period)
+            totals = twins.totals(twin.id, name, *self._period, partial=True)
             _require_gaps([(it.kind, it.from_us, it.to_us) for it in totals.gaps], series, member)
             _require_totals((totals.count, totals.min, totals.max, totals.sum), pairs)
-            samples = twins.samples(twin.id, name)
+            samples = twins.samples(twin.id, name, partial=True)
         except LedgerError as error:
             if error.code is Code.PRUNED:
                 assert self.steps.is_pruned
@@ -159,7 +159,7 @@ class Comparison:
             assert latest in (pairs[-1][1] if pairs else None, *(it.value for it in private[-1:]))
 
     def _mirror(self, member, twin, name):
-        series, period = twin.series[name], "from={}&to={}".format(*self._period)
+        series, period = twin.series[name], "from={}&to={}&partial=true".format(*self._period)
         pairs = series.pairs(member)
         samples = self._rest(member, f"/twins/{twin.id}/samples/{name}?{period}&limit=200")
         totals = self._rest(member, f"/twins/{twin.id}/totals/{name}?{period}")
@@ -306,7 +306,7 @@ def _samples_at(client, twin_id, name):
     try:
         samples = client.twins.samples(twin_id, name)
     except LedgerError as error:
-        if error.code is not Code.SERIES_IS_PRIVATE:
+        if error.code not in (Code.SERIES_IS_PRIVATE, Code.NO_SUCH_SERIES):
             raise
         return []
     return sorted(zip(samples.times_us, samples.values, strict=True))

@@ -149,13 +149,11 @@ def test_many_changes_are_all_checked_before_the_first_is_sent(world: World) -> 
 def test_a_series_whose_samples_were_all_withdrawn_is_not_called_unknown(world: World) -> None:
     pack, twins = world.twin(SLIP[:1]), world.ledger.twins
     twins.correct_many(pack, "soh", [SampleChange(NEW_YEAR, 20, withdrawn=True)], reason="r")
-    hour, text = (NEW_YEAR, NEW_YEAR + HOUR_US), f"^All samples of soh of {pack} were withdrawn.$"
-    with pytest.warns(LedgerWarning, match=text):
-        totals = twins.totals(pack, "soh", *hour)
+    hour = NEW_YEAR, NEW_YEAR + HOUR_US
+    totals = twins.totals(pack, "soh", *hour)
     assert (totals.count, totals.corrections) == (0, 1)
-    with pytest.warns(LedgerWarning, match=text):
-        assert world.samples(pack) == []
-    with pytest.warns(LedgerWarning, match="has no series sho"):
+    assert world.samples(pack) == []
+    with pytest.raises(LedgerError, match="has no series sho"):
         twins.totals(pack, "sho", *hour)
 
 

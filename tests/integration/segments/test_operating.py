@@ -232,7 +232,7 @@ def test_a_replacement_and_a_newcomer_get_their_samples_although_all_blocks_are_
     until(lambda: site.stored("plant"), "the replacement has caught up")
     site.refresh_profile("replaced.toml")
     site.check("plant", "kept", "later", "common")
-    lost = site.client("plant").twins.samples("alone", "state")
+    lost = site.client("plant").twins.samples("alone", "state", partial=True)
     assert (lost.values, {each.kind for each in lost.gaps}) == ([], {"missing"})
     site.prune("plant")
 
@@ -315,7 +315,7 @@ def test_after_a_recovery_an_erasure_reaches_files_that_were_erased_at_a_lost_he
 
     recover_from(site, site.folder / "backup")
 
-    undone = site.client("plant").twins.samples("erased", "state")
+    undone = site.client("plant").twins.samples("erased", "state", partial=True)
     assert (undone.values, {each.kind for each in undone.gaps}) == ([], {"missing"})
     until(lambda: {*site.samples["later"]} <= {*(site.stored("maker") or ())}, "partial copies")
     erase(site, "later", "erased")
@@ -345,9 +345,8 @@ def test_a_mirror_gives_the_nodes_a_day_whose_seal_and_erasure_a_recovery_has_lo
 
     recover_from(site, site.folder / "backup")
 
-    assert {it.kind for it in site.client("plant").twins.samples("kept", "state").gaps} == {
-        "missing"
-    }
+    kept = site.client("plant").twins.samples("kept", "state", partial=True)
+    assert {it.kind for it in kept.gaps} == {"missing"}
     site.record(UNSEALED, twins)  # so that no answer from the old chain passes
     site.check_mirror("plant", folder, *twins)
     erase(site, "erased")

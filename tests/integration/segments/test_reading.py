@@ -268,10 +268,12 @@ def test_a_bad_segment_is_a_gap_with_its_author(ward, ledger, reader, fault, kin
     if fault != "bytes":
         ward.stage(operation, raw, "clinic/band")
     ledger.client("clinic/band").submit(operation)
+    reads, is_missing = (reader.twins.samples, reader.twins.totals), kind == "missing"
+    for read in reads if is_missing else ():
+        with pytest.raises(LedgerError, match=r"ANSWER_INCOMPLETE.*clinic/band.*partial=True"):
+            read(twin, "pulse", *ward.period)
     with with_gaps():
-        samples, totals = (
-            it(twin, "pulse", *ward.period) for it in (reader.twins.samples, reader.twins.totals)
-        )
+        samples, totals = (it(twin, "pulse", *ward.period, partial=is_missing) for it in reads)
         last, update = reader.twins.get(twin).private_latest[0], ward.watched(reader, 2, twin)[1]
     assert (samples.values, totals.sum, last.value, update.samples) == ([11], 11, 11, {})
     for gaps in (samples.gaps, totals.gaps, last.gaps, update.gaps["pulse"]):

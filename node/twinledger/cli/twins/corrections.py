@@ -28,6 +28,7 @@ from twinledger.cli.shell.sample_files import read_source
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.model_values import Fitter
 from twinledger.cli.twins.sample_types import fitted_file
+from twinledger.cli.twins.totals import partial_option
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
 from twinledger.client.internal.reading import possible_notices, without_notices
@@ -203,15 +204,24 @@ def _text(value: Any) -> str:
 @click.argument("series", callback=escaping(escape_path))
 @click.option("--from", "start", callback=time_of, metavar="TIME", help="Only from this time on.")
 @click.option("--to", "end", callback=time_of, metavar="TIME", help="Only before this time.")
+@partial_option
 @connection_options
 def list_corrections(
-    twin_id: str, series: str, start: int | None, end: int | None, connection: Connection
+    *,
+    twin_id: str,
+    series: str,
+    start: int | None,
+    end: int | None,
+    is_partial: bool,
+    connection: Connection,
 ) -> None:
     """Lists the corrected samples of a series: old and new value, who, when and why.
 
     A TIME is that of the samples. The list is proven to be complete, also after pruning.
     """
-    corrections = connection.run(lambda it: it.twins.corrections(twin_id, series, start, end))
+    corrections = connection.run(
+        lambda it: it.twins.corrections(twin_id, series, start, end, partial=is_partial)
+    )
     if wants_json():
         content = {"twin": twin_id, "series": series, "corrections": list(corrections)}
         print_json(content | warnings_json([]))

@@ -50,12 +50,13 @@ async def recorded_before(
     await ledger.linearize()  # an interrupted import may have used another node
     query = twin_id, series, Timestamp(min(file.times_us)), Timestamp(max(file.times_us) + 1)
     try:
-        with redirected(lambda _: None):  # that the series is new is no news here
-            samples = await ledger.twins.samples(*query)
+        with redirected(lambda _: None):  # only a gap that the file meets is news
+            samples = await ledger.twins.samples(*query, partial=True)
             _require_seen(samples, file)
-            return samples, former_samples(await ledger.twins.corrections(*query))
+            return samples, former_samples(await ledger.twins.corrections(*query, partial=True))
     except LedgerError as error:
-        if error.code is Code.SERIES_ERASED:  # recording says whether that takes samples again
+        # Recording says whether an erased series takes samples again.
+        if error.code in (Code.NO_SUCH_SERIES, Code.SERIES_ERASED):
             return Samples(), FormerSamples()
         if error.code is Code.PRUNED:
             error.detail += ". Nothing was sent. With --force, every line counts as new"

@@ -34,7 +34,7 @@ from twinledger.cli.twins.file_comparison import compared, conflict_error, recor
 from twinledger.cli.twins.model_values import Fitter
 from twinledger.cli.twins.private_recording import Readership, private_write, readership
 from twinledger.cli.twins.sample_types import check_readable, fitted_file, with_recorded_words
-from twinledger.cli.twins.totals import explain_emptiness
+from twinledger.cli.twins.totals import explain_emptiness, partial_option
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
     Corrected,
@@ -528,9 +528,16 @@ twinledger twin samples pump-7 temperature --from 2027-03-01T08:00Z --to 2027-03
 @click.argument("series")
 @click.option("--from", "start", callback=time_of, metavar="TIME", help="Only from this time on.")
 @click.option("--to", "end", callback=time_of, metavar="TIME", help="Only before this time.")
+@partial_option
 @connection_options
 def print_samples(
-    twin_id: str, series: str, start: int | None, end: int | None, connection: Connection
+    *,
+    twin_id: str,
+    series: str,
+    start: int | None,
+    end: int | None,
+    is_partial: bool,
+    connection: Connection,
 ) -> None:
     """Prints the samples of a series as CSV, in the order in which they were recorded.
 
@@ -538,7 +545,7 @@ def print_samples(
     """
 
     async def work(ledger: Ledger) -> Samples:
-        samples = await ledger.twins.samples(twin_id, series, start, end)
+        samples = await ledger.twins.samples(twin_id, series, start, end, partial=is_partial)
         if not wants_json() and not samples:
             await explain_emptiness(ledger, twin_id, series)
         return samples

@@ -3,6 +3,7 @@
 from datetime import UTC, tzinfo
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 import click
 
@@ -27,6 +28,13 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_path
 from twinledger.proofs.wording.phrases import rounded
 from twinledger.twins.series.totals import hour_text
+
+partial_option: Final = click.option(
+    "--partial",
+    "is_partial",
+    is_flag=True,
+    help="Answer although no holder sends a segment of a private series.",
+)
 
 
 def _zone_of(_ctx: click.Context, _parameter: click.Parameter, name: str | None) -> tzinfo | None:
@@ -89,6 +97,7 @@ twinledger twin totals pump-7 flow --from 2026-12-24T06:00Z --to 2026-12-24T07:0
     help="Show each day (1d), week (1w), month (1mo) or year (1y) of the zone in --tz.",
 )
 @click.option("--proof", "out", type=FILE, help="Write a file that proves the totals to anyone.")
+@partial_option
 @connection_options
 def totals(
     *,
@@ -100,6 +109,7 @@ def totals(
     zone: tzinfo | None,
     every: str | None,
     out: Path | None,
+    is_partial: bool,
     connection: Connection,
 ) -> None:
     """Shows the count, minimum, maximum, sum and mean of a series over whole hours.
@@ -117,17 +127,15 @@ def totals(
     time_text = hour_text if zone is None else partial(local_text, zone=zone)
 
     async def work(ledger: Ledger) -> list[Totals]:
+        query, twins = (twin_id, series, from_us, to_us), ledger.twins
         if every and zone:
-            periods = ledger.twins.calendar_totals(
-                twin_id, series, from_us, to_us, every=every, tz=zone_name(zone)
-            )
+            tz = zone_name(zone)
+            periods = twins.calendar_totals(*query, every=every, tz=tz, partial=is_partial)
             rows = [row async for row in periods]
         elif hourly and out is None:
-            rows = [
-                row async for row in ledger.twins.hourly_totals(twin_id, series, from_us, to_us)
-            ]
+            rows = [row async for row in twins.hourly_totals(*query, partial=is_partial)]
         else:
-            rows = [await ledger.twins.totals(twin_id, series, from_us, to_us)]
+            rows = [await twins.totals(*query, partial=is_partial)]
         if not wants_json() and not any(row.count for row in rows):
             await explain_emptiness(ledger, twin_id, series)
         return rows
@@ -167,7 +175,7 @@ def _figures(rows: list[Totals]) -> tuple[list[str], list[list[object]]]:
 
 
 async def explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:
-    """Says where the samples lie, if a range has none. The SDK warns of a wrong name."""
+    """Says where the samples lie, if a range has none."""
     for each in (await ledger.twins.get(twin_id)).series:
         if each.name == escape_path(series):
             first, last = hour_text(each.earliest_us), hour_text(each.latest_us)

@@ -734,12 +734,16 @@ class SyncTwins:
         series: PathName,
         start: Time | None = None,
         end: Time | None = None,
+        *,
+        partial: bool = False,
     ) -> Sequence[Correction]:
         """Returns the corrections of the samples from one time until before another, by hour.
 
         See `Twins.corrections`.
         """
-        return self._thread.run(self._async.corrections(twin_id, series, start, end))
+        return self._thread.run(
+            self._async.corrections(twin_id, series, start, end, partial=partial)
+        )
 
     def batcher(
         self,
@@ -779,12 +783,14 @@ class SyncTwins:
         series: PathName,
         start: Time | None = None,
         end: Time | None = None,
+        *,
+        partial: bool = False,
     ) -> Samples:
         """Returns the samples of a series from one time until before another, in recorded order.
 
         See `Twins.samples`.
         """
-        return self._thread.run(self._async.samples(twin_id, series, start, end))
+        return self._thread.run(self._async.samples(twin_id, series, start, end, partial=partial))
 
     def totals(
         self,
@@ -793,6 +799,7 @@ class SyncTwins:
         start: Time,
         end: Time,
         *,
+        partial: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Totals:
         """Returns the totals of a series from one full hour of UTC until before another.
@@ -800,17 +807,21 @@ class SyncTwins:
         See `Twins.totals`.
         """
         return self._thread.run(
-            self._async.totals(twin_id, series, start, end, timeout_seconds=timeout_seconds)
+            self._async.totals(
+                twin_id, series, start, end, partial=partial, timeout_seconds=timeout_seconds
+            )
         )
 
     def hourly_totals(
-        self, twin_id: TwinName, series: PathName, start: Time, end: Time
+        self, twin_id: TwinName, series: PathName, start: Time, end: Time, *, partial: bool = False
     ) -> Iterator[Totals]:
         """Yields what `totals` returns for each hour of a range, empty hours included.
 
         See `Twins.hourly_totals`.
         """
-        return self._thread.iterate(self._async.hourly_totals(twin_id, series, start, end))
+        return self._thread.iterate(
+            self._async.hourly_totals(twin_id, series, start, end, partial=partial)
+        )
 
     def calendar_totals(
         self,
@@ -821,13 +832,16 @@ class SyncTwins:
         *,
         every: str = "1d",
         tz: str,
+        partial: bool = False,
     ) -> Iterator[Totals]:
         """Yields what `totals` returns for each day, week or month of a zone, empty ones included.
 
         See `Twins.calendar_totals`.
         """
         return self._thread.iterate(
-            self._async.calendar_totals(twin_id, series, start, end, every=every, tz=tz)
+            self._async.calendar_totals(
+                twin_id, series, start, end, every=every, tz=tz, partial=partial
+            )
         )
 
 

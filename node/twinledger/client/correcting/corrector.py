@@ -22,8 +22,8 @@ from twinledger.client.correcting.progress import Progress
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting, in_corrections
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
-from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.series.filled_hours import hour_of
+from twinledger.client.reading.series.known import require_series
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
@@ -328,7 +328,7 @@ class SeriesCorrector:
             first, last = (Timestamp(it).isoformat() for it in (span.earliest_us, span.latest_us))
             detail += f", nor has its hour; the samples run from {first} to {last}"
         else:
-            await warn_if_no_series(self.session, self.twin_id, self.series)
+            await require_series(self.session, self.reads, self.twin_id, self.series)
         return LedgerError(Code.SAMPLE_NOT_FOUND, detail)
 
     def _subject(self, time_us: int) -> str:

@@ -32,7 +32,8 @@ async def withdrawals(corrector: SeriesCorrector, from_us: int, to_us: int) -> l
     query = corrector.session, corrector.reads, corrector.twin_id, corrector.series
     subject, start = f"{corrector.series} of {corrector.twin_id}", Timestamp(from_us)
     try:
-        samples = await SeriesReader(*query).samples(start, Timestamp(to_us))
+        reader = SeriesReader(*query, must_exist=True)
+        samples = await reader.samples(start, Timestamp(to_us))
         pairs = [*zip(samples.times_us, samples.values, strict=True)]
     except LedgerError as error:
         twin = await corrector.reads.complete_twin(corrector.twin_id, corrector.timeout_seconds)

@@ -3,17 +3,11 @@
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Collection
-from contextlib import asynccontextmanager, suppress
-from difflib import get_close_matches
+from contextlib import asynccontextmanager
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
-from twinledger.client.reading import twin_requests
-from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import listing
 
@@ -39,34 +33,3 @@ def some(names: Collection[str]) -> str:
     first = [printable(each, _NAME_LENGTH_MAX) for each in sorted(names)[:_NAMED_MAX]]
     more = [f"{len(names) - len(first):,} more"] if len(names) > len(first) else []
     return listing(first + more).replace("`", "'")
-
-
-async def warn_if_no_series(session: Session, twin_id: str, series: str) -> None:
-    """Warns if a series that reads as empty does not exist."""
-    async with best_effort(session, None):
-        twin = await PlainReads(session).twin(twin_id, None)
-        names = [each.name for each in twin.series]
-        names += [each.name for each in twin.private_series if each.name not in names]
-        if series in names:
-            return
-        if series in twin.reported:
-            text = (
-                f"{series} is a property of {twin_id}, not a series: its values are in the history."
-            )
-        elif await _was_corrected(session, twin_id, series):
-            text = f"All samples of {series} of {twin_id} were withdrawn."
-        else:
-            text = f"{twin_id} has no series {series}; it has {some(names) or 'none'}"
-            text += " that you may read." if twin.partial else "."
-            if len(names) > _NAMED_MAX and (near := get_close_matches(series, names, n=1)):
-                text += f" Did you mean {some(near)}?"
-        warn([Finding("NO_SUCH_SERIES", text, twin=twin_id, name=series)])
-
-
-async def _was_corrected(session: Session, twin_id: str, series: str) -> bool:
-    """Asks the totals, which stay when a series leaves its twin with its last sample."""
-    tomorrow_us = (session.time.now_us // DAY_US + 1) * DAY_US
-    with suppress(LedgerError):
-        request = twin_requests.totals(twin_id, series, 0, tomorrow_us)
-        return any(each.corrections for each in await PlainReads(session).totals(request, None))
-    return False

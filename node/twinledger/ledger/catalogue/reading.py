@@ -1,7 +1,7 @@
 """Errors about reads that cannot be answered."""
 
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.entry import INVALID, MISSING, RANGE, Entry
+from twinledger.ledger.catalogue.entry import INVALID, MISSING, RANGE, STATE, Entry
 from twinledger.ledger.catalogue.steps import Step
 
 READING: dict[Code, Entry] = {
@@ -48,6 +48,17 @@ READING: dict[Code, Entry] = {
         " admin or auditor, or take the node's word with --unverified. If a block is missing, ask"
         " a node that has all blocks.",
         MISSING,
+    ),
+    Code.NO_SUCH_SERIES: Entry(
+        "No series has that name",
+        "Check the name. A series exists once it has had a sample, or if its twin's model has it.",
+        MISSING,
+    ),
+    Code.ANSWER_INCOMPLETE: Entry(
+        "The answer would lack samples",
+        "Ask again when they are there, or ask for another period. To get the rest as it is, add"
+        " --partial (partial=True in Python, partial=true in REST).",
+        STATE,
     ),
     Code.TILE_NOT_FOUND: Entry(
         "The ledger's public log has no file at that path",

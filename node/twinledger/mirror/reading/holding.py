@@ -111,7 +111,8 @@ class Holding:
                     group = own if holder is self.group_by else share.member
                     shares.append(Share(share.twin_id, group, part))
                 check_count(len(shares))
-        notes = [*warnings.of_members(view, self.held_by, self.owned_by)]
+        warnings.require_members(view, self.held_by, self.owned_by)
+        notes = list[str]()
         if unknown:
             notes.append(
                 "The mirror lacks blocks, and so does not know who had these twins in a part of the"

@@ -63,6 +63,7 @@ class View:
         history_from: The first height from which no block's body is missing.
         brief: Whether large values are left out. A page about many twins wants that, or one twin
             could make it slow for everybody.
+        must_be_whole: Whether a missing segment or block is an error, and not a gap or a warning.
         has_private_series: Whether the ledger has any.
         lake_access: Without it, the reader gets no private sample.
         moved_before_us: Samples before this time may have moved to the lake; see `old_samples`.
@@ -75,6 +76,7 @@ class View:
     newest_height: int
     history_from: int
     brief: bool = False
+    must_be_whole: bool = False
     has_private_series: bool = False
     lake_access: LakeAccess | None = None
     moved_before_us: int | None = None

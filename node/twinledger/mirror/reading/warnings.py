@@ -1,6 +1,7 @@
 """Says where an answer about a filter's twins may not be what its asker meant.
 
-No warning and no refusal depends on a twin or a value that the reader may not see.
+A name that nothing has is refused, since it may be misspelt. No warning and no refusal depends on a
+twin or a value that the reader may not see.
 """
 
 import re
@@ -11,6 +12,7 @@ from typing import Final
 
 from sqlalchemy import literal, select, true
 
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, first_few, printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
@@ -23,6 +25,7 @@ from twinledger.mirror.reading.filtering.filters import (
     SEARCH,
     Filter,
     Operator,
+    keys_of,
 )
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
@@ -33,13 +36,16 @@ from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.private import gaps, latest
 from twinledger.mirror.reading.sql.selecting import Selection, resolved
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import capital
+from twinledger.twins.models.naming import LABEL_PREFIX
 
 _NAMED_MAX: Final = 10
 _LENGTH_MAX: Final = 2_000
 _GUESSED_OPERATOR: Final = re.compile(r"\.|_(?:[gl][te]e?|ne|in|like)$")
+_NAME_IS_RIGHT: Final = "Check the name. If it is right, write reported/ or telemetry/ before it."
 _HINTS: Final = {
-    **dict.fromkeys(("q", "query", "search"), f" To search ids and texts, write {SEARCH}=TEXT."),
-    "subtypes": " As a parameter it is true or false, and goes with model.",
+    **dict.fromkeys(("q", "query", "search"), f"To search ids and texts, write {SEARCH}=TEXT."),
+    "subtypes": "As a parameter it is true or false, and goes with model.",
 }
 
 
@@ -56,12 +62,14 @@ def of_filter(
         within: If not None, the filter chose among these twins only.
 
     Raises:
-        LedgerError: BAD_FILTER or UNIT_MISMATCH.
+        LedgerError: BAD_FILTER, NO_SUCH_SERIES or UNIT_MISMATCH.
     """
     scope = _scope(view, where)
     notes = [*_of_filter(view, where, is_empty=is_empty, within=within)]
     for path in paths:
-        notes += _of_unknown(scope, path)
+        if unknown := _unknown(scope, path):
+            raise LedgerError(Code.NO_SUCH_SERIES, unknown)
+        notes += _of_private(scope, path)
         table = alias(schema.typed_values, "warnings")
         inside = [each.rows(table) for each in typed_lookups.stored(view, path) if each.field]
         if any(_has_row(scope, table.c.twin_id, table.c.key, each) for each in inside):
@@ -79,12 +87,15 @@ def of_list(
     scope = _scope(view, where)
     notes = [*_of_filter(view, where, is_empty=is_empty)]
     if sort != "id":
+        _require_meant(scope, sort)
         notes += chain(
-            _of_unknown(scope, sort), _of_private_series(scope, sort), _of_cut(scope, sort)
+            _of_private(scope, sort), _of_private_series(scope, sort), _of_cut(scope, sort)
         )
         notes += _of_sorting(Selection.of(view, where), sort)
     for path in blank:
-        notes += chain(_of_unknown(scope, path), _of_split(scope, path))
+        if unknown := _unknown(scope, path):
+            notes.append(f"{capital(unknown)}.")
+        notes += chain(_of_private(scope, path), _of_split(scope, path))
     return _finished(notes)
 
 
@@ -103,12 +114,12 @@ def _scope(view: View, where: Filter) -> Selection:
     return Selection.of(view, replace(resolved(view, where), conditions=()))
 
 
-def of_members(view: View, *members: str | None) -> Iterator[str]:
-    """Yields a warning for each given name that no member has or had."""
+def require_members(view: View, *members: str | None) -> None:
+    """Raises BAD_FILTER for a given name that no member has or had."""
     names = select(schema.members.c.name).union(select(schema.removed_members.c.name))
     for member in members:
         if member is not None and (member,) not in view.rows(names):
-            yield f"There is no member {excerpt(member)}."
+            raise LedgerError(Code.BAD_FILTER, f"there is no member {excerpt(member)}")
 
 
 def _of_filter(
@@ -124,7 +135,7 @@ def _of_filter(
             f" a twin, write {CUSTODIAN}=."
         )
     if is_empty:
-        yield from of_members(view, where.owner, selection.where.custodian)
+        require_members(view, where.owner, selection.where.custodian)
     if is_empty and where.words:
         yield from islice(_of_enum_names(scope), 1)
         table = alias(schema.typed_values, "warnings").c
@@ -142,9 +153,8 @@ def _of_filter(
         yield from _of_cut(scope, path)
         yield from _of_private_series(replace(scope, within=within), path)
         if is_empty or (predicate.negated and not predicate.comparisons):
-            yield from _of_unknown(scope, path)
-        else:
-            yield from _of_private(scope, path)
+            _require_meant(scope, path)
+        yield from _of_private(scope, path)
         if predicate.comparisons:
             yield from _of_split(scope, path)
 
@@ -169,25 +179,35 @@ def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Itera
         return
     used, registered = dict(twins_by_model(view)), model_scope.parents(view)
     left_out = others if view.is_past else others & used.keys()
-    if not others and listed.isdisjoint([*used, *registered]):
-        yield f"There is no model {excerpt(name)}, and no twin that you may see has that label."
+    if not (others or name.startswith(LABEL_PREFIX)) and listed.isdisjoint([*used, *registered]):
+        detail = f"there is no model {excerpt(name)}, and no twin that you may see has that label"
+        advice = f"Check the name. If you mean the label, write {LABEL_PREFIX} before it."
+        raise LedgerError(Code.BAD_FILTER, detail, next_step=advice)
     if left_out and not subtypes:
         advice = "add subtypes=true to include them"
         yield f"Twins of subtypes and later versions are left out: {some_of(left_out)}; {advice}."
 
 
-def _of_unknown(scope: Selection, path: str) -> Iterator[str]:
-    """Yields a warning if a path is private, or if neither models nor visible twins have it."""
-    view, of_models = scope.view, replace(scope, where=EVERY_TWIN)
-    if private := [*_of_private(scope, path)]:
-        yield from private
-    elif not (declarations.of_path(view, path, scope.models) or _is_held(of_models, path)):
-        owners = "No model" if scope.models is None else "Neither this model"
-        twins = "and no twin" if scope.models is None else "nor a twin of it"
-        hint = _HINTS.get(path, "")
+def _require_meant(scope: Selection, path: str) -> None:
+    """Raises BAD_FILTER for an unknown path, unless its prefix shows that it is meant."""
+    if len(keys_of(path)) > 1 and (unknown := _unknown(scope, path)):
+        advice = _HINTS.get(path, _NAME_IS_RIGHT)
         if _GUESSED_OPERATOR.search(path):
-            hint = f" A field follows a slash, and an operator a dot: {', '.join(Operator)}."
-        yield f"{owners} {twins} that you may see has {path}.{hint}"
+            advice = f"A field follows a slash, and an operator a dot: {', '.join(Operator)}."
+        raise LedgerError(Code.BAD_FILTER, unknown, next_step=advice)
+
+
+def _unknown(scope: Selection, path: str) -> str:
+    """Says so if neither models nor visible twins have a path, in public or in private."""
+    if (
+        declarations.of_path(scope.view, path, scope.models)
+        or _is_held(replace(scope, where=EVERY_TWIN), path)
+        or any(_of_private(scope, path))
+    ):
+        return ""
+    if scope.models is None:
+        return f"no model and no twin that you may see has {path}"
+    return f"neither this model nor a twin of it that you may see has {path}"
 
 
 def _of_private(scope: Selection, path: str) -> Iterator[str]:

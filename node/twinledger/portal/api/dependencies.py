@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from inspect import Parameter, Signature
 from typing import Annotated, Any, Concatenate, Final
@@ -44,11 +44,13 @@ class ApiRequest:
         request: The request.
         where: The filter in its parameters, if the route takes one.
         pinned: The microseconds of parameters such as ``from=now-1h``, for later pages.
+        must_be_whole: As in `View`.
     """
 
     request: Request
     where: Filter = EVERY_TWIN
     pinned: Mapping[str, int] = field(default_factory=dict)
+    must_be_whole: bool = False
 
     @property
     def mirror(self) -> Mirror:
@@ -79,8 +81,11 @@ class ApiRequest:
         **kwargs: Arguments.kwargs,
     ) -> Answer:
         """Like `ask`, for the height or time in the request's parameter `at`."""
-        height = await self.height(at)
-        return await self.mirror.ask_at(self.identity, height, query, *args, **kwargs)
+
+        def answer(view: View) -> Answer:
+            return query(replace(view, must_be_whole=self.must_be_whole), *args, **kwargs)
+
+        return await self.mirror.ask_at(self.identity, await self.height(at), answer)
 
     async def height(self, at: str | None) -> int | None:
         """Returns the height that the request's parameter `at` names, if there is one."""

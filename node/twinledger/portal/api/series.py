@@ -34,6 +34,7 @@ from twinledger.mirror.reading.series import (
     unranked,
 )
 from twinledger.mirror.reading.series.corrections import CorrectedSample
+from twinledger.mirror.reading.series.known import require_known
 from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.reading.series.recorded_hours import RecordedSample
 from twinledger.mirror.reading.series.totals import SeriesTotals
@@ -60,6 +61,7 @@ from twinledger.portal.api.exporting import Format, ListOptions, whole_answer
 from twinledger.portal.api.responses import ProofOptions, describe
 from twinledger.portal.api.tables import OWN_NAME, Column, Kind, fields, time_columns
 from twinledger.proofs.checking.totals import totals_in
+from twinledger.proofs.series.gaps import refuse_missing
 from twinledger.twins.series.range_totals import check_range, combined
 
 router: Final = APIRouter(tags=["Series"])
@@ -111,6 +113,16 @@ Zone = Annotated[
 Unit = Annotated[
     str | None,
     Query(description="Convert the figures to this unit of DTDL, such as `kilowatt` or `kW`."),
+]
+
+
+_Partial = Annotated[
+    bool,
+    Query(
+        alias="partial",
+        description="Answer although a segment of a private series has not arrived, or the mirror"
+        " lacks blocks of the period. `gaps` and `warnings` then say what is missing.",
+    ),
 ]
 
 
@@ -218,6 +230,7 @@ async def list_samples(
     counter_kind: _CounterKind = None,
     order: _Order = "time",
     at: At = None,
+    is_partial: _Partial = False,
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""
     from_us, to_us = _period(start, to, tz)
@@ -226,6 +239,8 @@ async def list_samples(
         if any((every, to_unit, increase, all_columns, at)):
             raise LedgerError(Code.BAD_REQUEST, "order=recorded takes only from, to and format")
         return await _recorded_hour(asker, options, twin, path, _one_hour(from_us, to_us))
+    await asker.ask(require_known, twin, path)
+    asker = replace(asker, must_be_whole=not is_partial)
     if every is None:
         if to_unit is not None or increase:
             raise LedgerError(Code.BAD_REQUEST, "to_unit and increase are for buckets: add every")
@@ -300,6 +315,7 @@ async def list_corrections(
     start: From = None,
     to: To = None,
     at: At = None,
+    is_partial: _Partial = False,
 ) -> Response:
     """Returns the samples that were replaced or withdrawn, the newest correction first.
 
@@ -310,6 +326,9 @@ async def list_corrections(
     asker = replace(
         asker, pinned={name: us for name, text, us in ends if FROM_NOW.fullmatch(text or "")}
     )
+    if twin and series:
+        await asker.ask(require_known, twin, SERIES_PREFIX + series.removeprefix(SERIES_PREFIX))
+    asker = replace(asker, must_be_whole=not is_partial)
     page = partial(corrections.page, twin_id=twin, series=series, period=period)
     return await options.answer(asker, "corrections", _CHANGE_COLUMNS, page, at)
 
@@ -346,6 +365,7 @@ async def get_totals(
     tz: Zone = None,
     held_by: HeldBy = None,
     owned_by: OwnedBy = None,
+    is_partial: _Partial = False,
 ) -> Response:
     """Returns count, minimum, maximum, sum and mean of a series over whole hours.
 
@@ -358,7 +378,9 @@ async def get_totals(
     if from_us >= to_us or any((each + offset_us(each, zone)) % HOUR_US for each in bounds):
         check_range(from_us, to_us)
     query = (twin, series, from_us, to_us)
+    await asker.ask(totals.require_series, twin, series)
     if not options.wanted:
+        asker = replace(asker, must_be_whole=not is_partial)
         steps, warnings = (None, ()) if every is None else _steps(every, tz, start, to)
         result = await asker.ask(
             totals.of_series, *query, hourly=hourly, steps=steps, holding=holding
@@ -374,6 +396,8 @@ async def get_totals(
     # The answer is taken from the proof, which agrees with the tables, so both are of one height.
     proof = await proving.prove_totals(asker.mirror, asker.identity, *query, hourly=hourly)
     result = await asker.ask(_proven_totals, twin, series, proof, hourly=hourly)
+    if proof.series is not None and not is_partial:
+        refuse_missing(proof.series.gaps, f"{series} of {twin}")
     return await options.proven(result, f"{twin}-{series}-totals", proof)
 
 
@@ -424,6 +448,7 @@ async def rank_twins(
     all_columns: AllColumns = False,
     form: Format = "json",
     at: At = None,
+    is_partial: _Partial = False,
 ) -> Response:
     """Returns the twins with the greatest figure in a period, and who reported their values."""
     where, warnings = asker.where, list[str]()
@@ -438,7 +463,7 @@ async def rank_twins(
     holding = Holding.of(**{name: given[name] for name in holders.given} | holders.certain)
     unit = units.parse_unit(given["to_unit"])
     from_us, to_us = _period(start, to, given["tz"])
-    result = await asker.ask_at(
+    result = await replace(asker, must_be_whole=not is_partial).ask_at(
         at,
         held_ranking.rank,
         path,

@@ -84,6 +84,14 @@ class Gap:
         return record_to_json(self, sentence=self.sentence)
 
 
+def refuse_missing(gaps: Iterable[Gap], subject: str) -> None:
+    """Raises ANSWER_INCOMPLETE if an answer about a `subject` lacks a segment."""
+    for gap in gaps:
+        if gap.kind is GapKind.MISSING:
+            sentence = replace(gap, is_makers_word=False).sentence.removesuffix(".")
+            raise LedgerError(Code.ANSWER_INCOMPLETE, f"{subject}: {sentence}")
+
+
 def omission_gap(omission: Omission, day: int, hours: int) -> Gap:
     """Returns the gap of an omission that concerns some of these hours of a day."""
     gap = Gap.of_hours(GapKind.MISSING, day, omission.hours & hours, omission.author)

@@ -121,6 +121,34 @@ def test_a_stream_sends_a_segment_that_arrives_late(rig: Rig, monkeypatch):
     assert (late["values"], late["origin"]) == ([57.5], gap["origin"])
 
 
+def test_an_answer_that_lacks_a_segment_must_be_asked_for_as_partial(rig: Rig, monkeypatch):
+    rig.write(op.create_twin("cy"), op.bind_series("cy", ["beat"], ["identity:utility/nurse"]))
+    rig.ledger.twins.record("cy", {"beat": [(T0, 1.5)]})
+    follow(rig)
+    monkeypatch.setattr(NodeCalls, "segment", unavailable)
+    rig.ledger.twins.record("cy", {"beat": [(T0 + 1, 2.5)]})
+    follow(rig)
+    for path, more in (
+        ("/twins/cy/samples/beat", {}),
+        ("/twins/cy/samples/beat", {"every": "1h"}),
+        ("/twins/cy/samples/beat", {"format": "csv"}),
+        ("/twins/cy/totals/beat", {}),
+        ("/ranking/beat", {}),
+    ):
+        assert rig.refusal(path, "nurse", **DAY, **more)[1] == "ANSWER_INCOMPLETE"
+        answer = rig.request(path, "nurse", params=DAY | more | {"partial": "true"})
+        assert "1.5" in answer.text
+        assert "format" in more or [it["kind"] for it in answer.json()["gaps"]] == ["missing"]
+
+
+def test_a_series_that_no_twin_has_is_an_error_on_every_route(rig: Rig):
+    for path in ("/twins/ann/samples/puls", "/twins/ann/totals/puls", "/ranking/puls"):
+        assert rig.refusal(path, "nurse", **DAY) == (404, "NO_SUCH_SERIES")
+    assert rig.refusal("/twins/ann/totals/puls", proof="true", **DAY)[1] == "NO_SUCH_SERIES"
+    assert rig.refusal("/corrections", twin="ann", series="puls")[1] == "NO_SUCH_SERIES"
+    assert rig.refusal("/twins", **{"puls.gt": "5"})[1] == "BAD_FILTER"
+
+
 def test_a_stream_says_when_it_gives_up_a_segment(rig: Rig, monkeypatch):
     monkeypatch.setattr("twinledger.mirror.reading.series.live._AWAITED_MAX", 0)
     monkeypatch.setattr(NodeCalls, "segment", unavailable)

@@ -263,7 +263,8 @@ def test_without_its_node_an_owner_is_told_that_other_legs_are_missing(site, cli
         access = {"profile": site.profile_file(), "identity": site.identity("clinic")}
         async with connect(["insurer-1"], discover=False, **access) as ledger:
             await ledger.linearize()
-            return await ledger.twins.samples(twin, "pulse"), await ledger.twins.get(twin)
+            samples = await ledger.twins.samples(twin, "pulse", partial=True)
+            return samples, await ledger.twins.get(twin)
 
     samples, read_twin = asyncio.run(read())
     assert ([*samples.values], {it.kind for it in samples.gaps}) == ([4], {"missing"})

@@ -158,6 +158,8 @@ def ask(mirrored, query, reader="utility/admin"):
         ("power.gt=0", "e"),
         (f"serial={ICCID}", "f"),
         ("*.contains=2024-10-01", "i"),
+        ("reported/levl.gt=1", ""),
+        ("model=label:Valve", ""),
         ('status="second life"', "b"),
     ],
 )
@@ -168,12 +170,7 @@ def test_a_clear_question_gets_its_twins_and_no_warning(mirrored, query, ids):
 @pytest.mark.parametrize(
     ("query", "ids", "words"),
     [
-        ("levl.gt=1", "", "no twin that you may see has levl"),
-        ("level.above=1", "", "an operator a dot: eq, ne"),
-        ("id=a&levl.exists=false", "a", "has levl"),
-        ("id=a&sort=levl", "a", "has levl"),
         ("id=a&columns=levl", "a", "has levl"),
-        ("q=fan", "", "*.contains=TEXT"),
         ("level.gt=1", "g", "The texts at level cannot be compared"),
         ("level.exists=true&sort=level", "gh", "no common order"),
         ("code=42", "", "in double quotes"),
@@ -187,15 +184,12 @@ def test_a_clear_question_gets_its_twins_and_no_warning(mirrored, query, ids):
         ("pause.gt=PT10M", "f", "compared as texts"),
         ("size.gt=1cm", "c", "The numbers at size cannot be compared"),
         ("flow.in=3", "g", "is read as a path"),
-        ("flow.in=[3]", "", "has flow."),
         ("wave/points=1999", "", "at most 1,000 items"),
         ("*.contains=nothing", "", "the first 1,000 items"),
         (f"*.contains=Second&model={BLOWER}", "", 'Filter with status="second life"'),
         ("id=h&columns=site", "h", "field by field"),
         (f"model={FAN}", "abf", f"left out: {BLOWER}, {LATER}"),
         ("model=Fan", "abdefg", "Twins of subtypes and later versions are left out"),
-        ("model=Valve", "", "There is no model"),
-        ("owner=utilty", "", "There is no member"),
     ],
 )
 def test_a_doubtful_question_gets_a_warning_beside_its_answer(mirrored, query, ids, words):
@@ -207,6 +201,14 @@ def test_a_doubtful_question_gets_a_warning_beside_its_answer(mirrored, query, i
 @pytest.mark.parametrize(
     ("query", "code", "words"),
     [
+        ("levl.gt=1", "BAD_FILTER", "no twin that you may see has levl.*reported/"),
+        ("level.above=1", "BAD_FILTER", "an operator a dot: eq, ne"),
+        ("id=a&levl.exists=false", "BAD_FILTER", "has levl"),
+        ("id=a&sort=levl", "BAD_FILTER", "has levl"),
+        ("q=fan", "BAD_FILTER", ".contains=TEXT"),
+        ("flow.in=[3]", "BAD_FILTER", "has flow"),
+        ("model=Valve", "BAD_FILTER", "no model 'Valve'.*label:"),
+        ("owner=utilty", "BAD_FILTER", "no member"),
         ("due.lt=tomorrow", "BAD_FILTER", "now-2h"),
         ("due.gt=1620093600", "BAD_FILTER", "the times at due"),
         ("sim.gt=5,5", "BAD_FILTER", "like 5.5"),
@@ -236,8 +238,9 @@ def test_no_answer_warning_or_refusal_tells_of_a_hidden_value(mirrored):
     }.items():
         assert ask(mirrored, query, "maker/operator") == (ids, ())
     for path in ("code", "site", "site/town", "wave/points", "absent"):
-        unknown = f"No model and no twin that you may see has {path}."
-        assert ask(mirrored, f"{path}.gt=1", "maker/operator") == ("", (unknown,))
+        with pytest.raises(LedgerError) as refusal:
+            ask(mirrored, f"{path}.gt=1", "maker/operator")
+        assert refusal.value.detail == f"no model and no twin that you may see has {path}"
 
 
 def test_a_ranking_says_that_it_leaves_out_the_fields_of_whole_objects(mirrored):

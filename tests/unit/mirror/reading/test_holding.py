@@ -341,7 +341,8 @@ def test_the_owner_of_that_time_counts_and_the_filter_by_todays_owner_says_so(pu
     assert later.twins == ()
     assert later.warnings == ("No such twin that you may see was owned by maker in this period.",)
     assert [it.max for it in rank(public, Holding.of(owned_by="utility")).twins] == [14.2]
-    assert "There is no member 'makr'." in rank(public, Holding.of("makr")).warnings
+    with refused(Code.BAD_FILTER):
+        rank(public, Holding.of("makr"))
 
 
 def test_the_increases_of_a_counters_legs_add_up(public):

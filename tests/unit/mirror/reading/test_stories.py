@@ -73,7 +73,7 @@ def test_a_models_short_name_stands_for_it_in_a_filter(database: Database):
     with viewed(database) as view:
         assert twins.page(view, short).items == twins.page(view, whole).items != ()
         assert ranking.rank(view, "volume", short) == ranking.rank(view, "volume", whole)
-        for search in ("model=Valve", f"model={TANK} volume>99"):
+        for search in ("model=label:Valve", f"model={TANK} volume>99"):
             assert not twins.page(view, parse_search(search)).items
 
 
@@ -282,6 +282,12 @@ def test_a_mirror_without_the_old_bodies_answers_from_the_state_and_says_what_it
             assert twins.count(view.at(6), parse_search("owner=maker flow=0.5")) == 1
             assert len(history.of_twin(view, "pump").items) == 3
             assert samples.chart(view, "pump", "flow", steps=Steps(HOUR_US)).buckets[0].count == 3
+            assert "lacks blocks" in samples.page(view, "pump", "flow").warnings[0]
+            whole = replace(view, must_be_whole=True)
+            for query in (samples.page, samples.chart):
+                with refused(Code.ANSWER_INCOMPLETE):
+                    query(whole, "pump", "flow")
+            assert not samples.page(whole, "pump", "flow", from_us=START_US + DAY_US).warnings
             with refused(Code.PRUNED):
                 view.at(5)
             with refused(Code.PRUNED):

@@ -13,7 +13,7 @@ from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.samples import Samples
 from twinledger.inputs.findings import findings
 from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.series.gaps import Gap, merged
+from twinledger.proofs.series.gaps import Gap, merged, refuse_missing
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.series.corrections import Correction
 from twinledger.twins.series.range_totals import Totals, combined
@@ -47,8 +47,9 @@ def _sum(public: Totals, parts: Iterable[Totals], gaps: tuple[Gap, ...]) -> Tota
 class PrivatePart:
     """One read. Each method raises SERIES_IS_PRIVATE or SERIES_ERASED if it can read nothing."""
 
-    def __init__(self, pages: SeriesPages) -> None:
+    def __init__(self, pages: SeriesPages, *, must_be_whole: bool) -> None:
         self._pages, self._names = pages, (pages.twin_id, pages.record.name)
+        self._must_be_whole = must_be_whole
 
     async def add_samples(self, samples: Samples, times_us: range) -> None:
         """Appends the private samples of a range to its public ones."""
@@ -96,5 +97,7 @@ class PrivatePart:
         if self._pages.refusal and not has_public:
             raise self._pages.refusal
         gaps = _within(merged(self._pages.gaps), times_us.start, times_us.stop)
+        if self._must_be_whole:
+            refuse_missing(gaps, f"{self._pages.record.name} of {self._pages.twin_id}")
         warn_of_gaps(*self._names, gaps)
         return gaps

@@ -7,6 +7,7 @@ from typing import Any, Final
 from sqlalchemy import func, select, true
 
 from twinledger.ledger.canonical import INT_MAX, Timestamp
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
@@ -132,16 +133,31 @@ def _later_periods(view: View, twin_id: str, series: str, time_us: int) -> Itera
         end_us = periods_at(time_us)[index].to_us
 
 
-def missing_in(view: View, period: Period) -> tuple[str, ...]:
-    """Returns a warning if blocks that the mirror lacks may have had values of a period."""
+def missing_in(view: View, period: Period, twin_id: str | None = None) -> tuple[str, ...]:
+    """Returns a warning if blocks that the mirror lacks may have had values of a period.
+
+    Raises:
+        LedgerError: ANSWER_INCOMPLETE instead, if the view must be whole.
+    """
     if view.history_from <= 1:
+        return ()
+    created = select(schema.updates.c.height).filter_by(twin_id=twin_id, version=1)
+    if twin_id and (view.scalar(created) or 0) >= view.history_from:
         return ()
     block = schema.blocks.c
     last_us = view.scalar(select(block.time_us).where(block.height == view.history_from - 1))
     if period.from_us > last_us + SAMPLE_LEAD_US_MAX:
         return ()
+    last = Timestamp(last_us).isoformat()
+    if view.must_be_whole:
+        whole_from = Timestamp(last_us + SAMPLE_LEAD_US_MAX + 1).isoformat()
+        detail = (
+            f"the mirror lacks blocks up to {last}. It has all values from {whole_from} on, and"
+            " all totals of whole hours of UTC"
+        )
+        raise LedgerError(Code.ANSWER_INCOMPLETE, detail)
     text = (
-        f"The mirror lacks blocks up to {Timestamp(last_us).isoformat()}. Their values count only"
-        " in the count, min, max, sum and mean of a series over whole hours of UTC."
+        f"The mirror lacks blocks up to {last}. Their values count only in the count, min, max, sum"
+        " and mean of a series over whole hours of UTC."
     )
     return (text,)

@@ -113,8 +113,9 @@ def page(
     twin, period = view.twin(twin_id), Period.of(from_us, to_us)
     key = readable_key(paging.view, twin, path)
     if key is None:
-        return replace(paging.page([], None), warnings=unknown_path(view, twin, path))
+        return replace(paging.page([], None), warnings=(*in_objects(view, twin, path),))
     lacking = gaps_in(paging.view, twin_id, key, period)
+    pruned = arrivals.missing_in(view, period, twin_id)
     eras = units.eras_of(paging.view, twin_id, key)
     entries = [*_public_entries(paging, twin_id, key, period, limit + 1)]
     if log := Log.of(paging.view, twin_id, key):
@@ -130,9 +131,8 @@ def page(
         return result
     changes = units.change_warning(twin_id, eras, "each value is in its own `unit`")
     changes += corrections.warning(view, twin_id, key, period)
-    return replace(
-        result, warnings=(*gaps.warnings(lacking), *changes, *_in_objects(view, twin, path))
-    )
+    warnings = (*gaps.warnings(lacking), *pruned, *changes, *in_objects(view, twin, path))
+    return replace(result, warnings=warnings)
 
 
 class _Entry(NamedTuple):
@@ -269,8 +269,9 @@ def chart(
     named, tz = key or keys_of(path)[0], zone_name(steps.zone)
     empty = Chart(twin_id, named, "", steps.length_us, (), view.height, tz)
     if key is None:
-        return replace(empty, warnings=unknown_path(view, twin, path))
+        return replace(empty, warnings=(*in_objects(view, twin, path),))
     empty = replace(empty, gaps=gaps_in(view, twin_id, key, period))
+    pruned = arrivals.missing_in(view, period, twin_id)
     empty = replace(empty, corrections=corrections.count_in(view, twin_id, key, period))
     result = _filled(
         empty, Numbers(view, key), period, steps, unit, counter_kind, increase=increase
@@ -283,14 +284,14 @@ def chart(
         return replace(
             empty, warnings=(*gaps.warnings(empty.gaps), f"{text} Leave out `every` to list them.")
         )
-    warnings = (*gaps.warnings(empty.gaps), *result.warnings, *arrivals.missing_in(view, period))
+    warnings = (*gaps.warnings(empty.gaps), *result.warnings, *pruned)
     if span and _has_others(Numbers(view, key, result.boolean), twin_id, period):
         warnings += (others_warning(twin_id, path, boolean=result.boolean),)
     if are_days and _is_cut_short(view, result, period):
         warnings += ("The period begins or ends inside a bucket, whose other values do not count.",)
     if unlisted := result.corrections - sum(each.corrections for each in result.buckets):
         warnings += (f"{EMPTY_BUCKETS}, with {unlisted} of the corrections.",)
-    return replace(result, warnings=(*warnings, *_in_objects(view, twin, path)))
+    return replace(result, warnings=(*warnings, *in_objects(view, twin, path)))
 
 
 def _has_others(numbers: Numbers, twin_id: str, period: Period) -> bool:
@@ -375,13 +376,7 @@ def others_warning(twin_id: str, path: str, *, boolean: bool) -> str:
     return f"{twin_id} has values of {path} that are not {kind}; such values do not count."
 
 
-def unknown_path(view: View, twin: TwinRecord, path: str) -> tuple[str, ...]:
-    """Returns the warning for a path that has no readable value, and never had one."""
-    unknown = f"{twin.twin_id} has no values of {path} that this identity may read."
-    return tuple(_in_objects(view, twin, path)) or (unknown,)
-
-
-def _in_objects(view: View, twin: TwinRecord, path: str) -> Iterator[str]:
+def in_objects(view: View, twin: TwinRecord, path: str) -> Iterator[str]:
     """Yields a warning if a path is a field of an object that was written whole."""
     for source in typed_lookups.sources_of(path):
         has_field = typed_lookups.has_row(view, literal(twin.twin_id), source.rows)

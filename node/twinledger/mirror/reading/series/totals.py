@@ -16,7 +16,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, sparse_json
 from twinledger.mirror.reading.holding import ANYBODY, Holding
-from twinledger.mirror.reading.series import arrivals, corrections, samples, units
+from twinledger.mirror.reading.series import arrivals, corrections, known, samples, units
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.old_samples import (
@@ -79,9 +79,7 @@ def of_series(
     """
     hours = from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US
     covering_keys(twin_id, series, *hours, hourly=hourly)  # checks the names and the range
-    if not view.visibility.reads_series(view.twin(twin_id).twin_id, series):
-        detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
-        raise LedgerError(Code.ACCESS_DENIED, detail)
+    _require_readable(view, twin_id, series)
     period = Period(from_us, to_us)
     if holding:
         return _of_holding(view, twin_id, series, period, holding, hourly, steps)
@@ -94,8 +92,20 @@ def of_series(
     whole = combined(parts)
     texts = gaps.warnings(lacking) + warnings(view, twin_id, series, whole)
     if any(time_us % HOUR_US for each in (period, *ranges) for time_us in each):
-        texts += arrivals.missing_in(view, period)
+        texts += arrivals.missing_in(view, period, twin_id)
     return SeriesTotals(twin_id, series, whole, parts, view.height, buckets, texts, lacking)
+
+
+def require_series(view: View, twin_id: str, series: str) -> None:
+    """Raises ACCESS_DENIED or NO_SUCH_SERIES unless the reader can be given a series' totals."""
+    _require_readable(view, twin_id, series)
+    known.require_known(view, twin_id, SERIES_PREFIX + series)
+
+
+def _require_readable(view: View, twin_id: str, series: str) -> None:
+    if not view.visibility.reads_series(view.twin(twin_id).twin_id, series):
+        detail = f"telemetry/{series} of {twin_id} is hidden from this identity"
+        raise LedgerError(Code.ACCESS_DENIED, detail)
 
 
 def _of_holding(
@@ -126,7 +136,7 @@ def _of_holding(
         samples.gaps_in(view, twin_id, key, Period(parts[0].from_us, parts[-1].to_us))
     whole = whole_of(period, parts)
     texts += gaps.warnings(lacking) + warnings(view, twin_id, series, whole)
-    texts += arrivals.missing_in(view, period)
+    texts += arrivals.missing_in(view, period, twin_id)
     if not shares:
         texts += (holding.nothing_warning(f"{twin_id} was not"),)
     return SeriesTotals(twin_id, series, whole, parts, view.height, (*buckets,), texts, (*lacking,))
@@ -148,10 +158,9 @@ def _with_private(log: Log, parts: Sequence[Totals], period: Period) -> Iterator
 
 def warnings(view: View, twin_id: str, series: str, whole: Totals) -> tuple[str, ...]:
     """Returns why the totals of a readable series may not be what was meant."""
-    key, twin = SERIES_PREFIX + series, view.twin(twin_id)
+    key = SERIES_PREFIX + series
     if not whole.count:
-        has_series = samples.readable_key(view, twin, key)
-        return () if has_series else samples.unknown_path(view, twin, key)
+        return ()
     if not whole.numbers:
         text = f"{key} of {twin_id} has no numbers in this range, so its samples are only counted."
         return (f"{text} /samples with `every` also adds up booleans.",)

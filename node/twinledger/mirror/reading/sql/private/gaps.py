@@ -14,7 +14,14 @@ from twinledger.mirror.reading.sql.bindings import Bound, lacks_lake, needs_extr
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.fleet import in_calendar
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import NEEDS_EXTRA, Gap, GapKind, merged, omission_gap
+from twinledger.proofs.series.gaps import (
+    NEEDS_EXTRA,
+    Gap,
+    GapKind,
+    merged,
+    omission_gap,
+    refuse_missing,
+)
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.private.collections import find_collection, first_kept_day
 from twinledger.twins.private.keys import ALL_HOURS, slot_of
@@ -50,6 +57,9 @@ def of_fleet(view: View, series: Collection[Bound], period: Period) -> dict[Gap,
         for gap, slots in _in_lake(view, collection, sorted(twins), period):
             if part := _within(gap, period):
                 result[part].update(map(twins.__getitem__, slots))
+    if view.must_be_whole:
+        for gap, twin_ids in result.items():
+            refuse_missing([gap], first_few(sorted(twin_ids), _NAMED_MAX))
     return dict(result)
 
 

@@ -1,0 +1,20 @@
+"""Refuses a question about a series or property that a twin does not have: it may be misspelt."""
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.reading.filtering import declarations
+from twinledger.mirror.reading.series import samples
+from twinledger.mirror.reading.view import View
+
+
+def require_known(view: View, twin_id: str, path: str) -> None:
+    """Raises NO_SUCH_SERIES unless a twin has or had a readable value at a path, or its model does.
+
+    A hidden value is answered like one that does not exist.
+    """
+    twin = view.twin(twin_id)
+    if samples.readable_key(view, twin, path) is not None:
+        return
+    if not declarations.of_path(view, path, frozenset([twin.model])):
+        unknown = f"{twin_id} has no values of {path} that this identity may read"
+        detail = next(samples.in_objects(view, twin, path), unknown)
+        raise LedgerError(Code.NO_SUCH_SERIES, detail.removesuffix("."))
