@@ -72,7 +72,7 @@ class _LakesEnd(process._Mirror):
 def _keep_lake(connection, now_us):
     with connection, suppress(SystemExit, EOFError):
         mirror = _LakesEnd(connection)
-        url, folder, identity = mirror.start
+        url, folder, identity, _ = mirror.start
         folder.mkdir(mode=0o700, exist_ok=True)
         with closing(mirror._input), closing(Database.open(url)) as database:
             keeper = Keeper(folder, database, identity, mirror.call, mirror.announce, now_us)

@@ -1519,12 +1519,14 @@ class SyncTypedTwins:
         series: Annotated[TelemetryType[Payload], UNCHECKED],
         start: Time | None = None,
         end: Time | None = None,
+        *,
+        partial: bool = False,
     ) -> list[tuple[datetime, Payload]]:
         """Returns the samples of a series such as `Pump.temperature`, with their times in UTC.
 
         See `TypedTwins.samples`.
         """
-        return self._thread.run(self._async.samples(twin_id, series, start, end))
+        return self._thread.run(self._async.samples(twin_id, series, start, end, partial=partial))
 
 
 class SyncRuleRegistry:

@@ -240,12 +240,14 @@ class TypedTwins:
         series: Annotated[TelemetryType[Payload], UNCHECKED],
         start: Time | None = None,
         end: Time | None = None,
+        *,
+        partial: bool = False,
     ) -> list[tuple[datetime, Payload]]:
         """Returns the samples of a series such as `Pump.temperature`, with their times in UTC."""
         _require(isinstance(series, TelemetryType), "series must be like Pump.temperature")
         twin = await self._reads.twin(twin_id, None)
         await self._checks.require(twin.id, twin.model, [series.owner], None)
-        samples = await self._twins.samples(twin_id, series.name, start, end)
+        samples = await self._twins.samples(twin_id, series.name, start, end, partial=partial)
         return [(Timestamp(us).to_datetime(), series.read(value)) for us, value in samples]
 
 

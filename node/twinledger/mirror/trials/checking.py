@@ -8,7 +8,7 @@ from sqlalchemy import Select, select
 from twinledger.client.internal.governing import SAMPLED_TWINS
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import consortium, rules
+from twinledger.mirror.reading import consortium, rules, short_names
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.series.past_values import keys_holding
@@ -66,7 +66,7 @@ def checked(view: View, text: str) -> Checked:
         LedgerError: INVALID_RULE if it cannot be parsed; TWIN_NOT_FOUND, MODEL_NOT_FOUND or
             PROTOCOL_TOO_OLD.
     """
-    model_names = model_scope.names_for(view, heading(text).models, view.reader.member)
+    model_names = short_names.names_for(view, heading(text).models, view.reader.member)
     definition = outline(text, model_names)
     twin_model = view.twin(definition.twin_id).model if definition.twin_id else ""
     models = _with_needed(view, [*models_named(definition), twin_model])

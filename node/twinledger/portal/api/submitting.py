@@ -39,7 +39,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.transaction import assemble, transaction_id
 from twinledger.ledger.wire import read_message
-from twinledger.mirror.reading.filtering import model_scope
+from twinledger.mirror.reading import short_names
 from twinledger.mirror.reading.mirror import node_calls_per_second
 from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log
@@ -189,7 +189,7 @@ async def _check_with_mirror(
     """Refuses a model's short name as a label, and unseen alarms. Returns warnings of alarms."""
 
     def check_labels(view: View, labels: list[str]) -> None:
-        model_names = model_scope.names_for(view, labels, authors[0].partition("/")[0])
+        model_names = short_names.names_for(view, labels, authors[0].partition("/")[0])
         for label in labels:
             model_names.check_stored(label)
 
