@@ -111,8 +111,11 @@ def writes_of(chance: random.Random) -> list[Write]:
     return writes
 
 
-def lie(chance: random.Random, method: str, answer: Any) -> Any:
-    """Denies, in every answer that could tell, that anything is private."""
+def lie(forging: random.Random | None, method: str, answer: Any) -> Any:
+    """Denies, in every answer that could tell, that anything is private.
+
+    A node that also forges proofs is found out, and Python then asks it last.
+    """
     match method.partition(".")[2]:
         case "GetConsortium":
             answer.protocol, answer.lacks_private_models = b"", True
@@ -129,8 +132,8 @@ def lie(chance: random.Random, method: str, answer: Any) -> Any:
         case "GetTwins":
             for each in answer.responses:
                 each.twin.ClearField("contents")
-        case "Prove" | "ProveTwins":
-            return altered(chance, answer)
+        case "Prove" | "ProveTwins" if forging:
+            return altered(forging, answer)
     return calling_all_public(method, answer)
 
 
@@ -185,7 +188,7 @@ def scene(site: Site, ledger: SyncLedger, ward: None, seed: int, is_up: bool) ->
     with ExitStack() as stack:
         names = ("liar", "second", "third")
         others = [stack.enter_context(ForeignNode(site, f"{each}-1")) for each in names]
-        others[0].lie = partial(lie, random.Random(seed))
+        others[0].lie = partial(lie, None if seed % 2 else random.Random(seed))
         for each in others:
             each.refuse = lambda method, _: methods.add(method)
         with ExitStack() as stopped:  # after the others, which could else get its port
