@@ -44,9 +44,9 @@ REPEAT_S: Final = 1.0
 _COUNTS_S: Final = 5.0
 """How long a call counts without being repeated."""
 _UNLED: Final[Leadership] = (0, "")
-"""Stands for the complaint of a starved witness that hears no leader, and so can name none.
+"""Stands for the complaint of a node that hears no leader, and so can name none.
 
-It is sent as a call against the witness itself in term 0, in which nobody leads. So it counts
+It is sent as a call against the node itself in term 0, in which nobody leads. So it counts
 towards no majority, also on a node that does not know its meaning.
 """
 
@@ -186,7 +186,7 @@ class LeaderWatch:
     now_s: Callable[[], float] = time.monotonic
     calls: LeaderCalls = field(default_factory=LeaderCalls)
     _unled: LeaderCalls = field(default_factory=LeaderCalls)
-    """The complaints of witnesses that hear no leader."""
+    """The complaints of nodes that hear no leader."""
     terms: RepeatAlarm = field(default_factory=lambda: RepeatAlarm(within_s=300, times=5))
     """Counts the terms that each node began."""
     claims: RepeatAlarm = field(default_factory=lambda: RepeatAlarm(within_s=60, times=60))
@@ -203,6 +203,8 @@ class LeaderWatch:
     """The leadership that the operator calls against, and when the call ends."""
     _looked_at: Leadership | None = None
     """The leadership that the alarms about certification are about."""
+    _looked_since_s: float = 0.0
+    """When this node first looked at that leadership."""
     _called_s: float = float("-inf")
     _agreed: int = 0
     """The height that more than f members have executed."""
@@ -245,7 +247,8 @@ class LeaderWatch:
         self._note_claims(now_s)
         self._look_at_certification(now_s)
         is_due = new or now_s - self._called_s >= REPEAT_S
-        if is_due and (self.starvation.sentence or self._is_calling(now_s)):
+        complains = self.starvation.sentence or self.replica.bans.leaderless
+        if is_due and (complains or self._is_calling(now_s)):
             self._called_s = now_s
             self._send_call()
         self._echo_calls(now_s)
@@ -276,7 +279,8 @@ class LeaderWatch:
         late = None if replica.leads else self.heads.late_height
         stall = None if late is None else Stall.of(self.heads.keeper.gathering, late)
         self.certification.look(now_s, leader, stall, callers)
-        self._looked_at = replica.leadership
+        if self._looked_at != replica.leadership:
+            self._looked_at, self._looked_since_s = replica.leadership, now_s
         if not was_raised and (reasons := self._about_heads()):
             logger.warning("certification is held up", extra={"reason": reasons[0]})
 
@@ -436,11 +440,25 @@ class LeaderWatch:
         if leadership is None:
             return False
         alarms = self.alarm.standing, self.clock.against(leadership), self._about_heads()
-        return any(alarms) or (
+        if any(alarms) or self._leads_too_few(now_s):
+            return True
+        return (
             self._operator_call is not None
             and self._operator_call[0] == leadership
             and now_s < self._operator_call[1]
         )
+
+    def _leads_too_few(self, now_s: float) -> bool:
+        """Returns whether so many voters hear no leader that this one can commit nothing.
+
+        No transaction need reach this node meanwhile: a client cannot learn then what is private.
+        """
+        is_settled = now_s - self._looked_since_s >= 2 * _COUNTS_S  # older complaints have lapsed
+        if self._looked_at != self.replica.leadership or not is_settled:
+            return False
+        configuration, unled = self.replica.core.configuration, self._unled.against(_UNLED, now_s)
+        others = {*configuration.voters, *configuration.outgoing} - unled
+        return bool(unled) and not enough(configuration, others)
 
     def _leader_elsewhere(self) -> Leadership | None:
         return None if self.replica.leads else self.replica.leadership

@@ -204,6 +204,20 @@ def test_a_node_that_is_alarmed_alone_keeps_following() -> None:
     run_story(story)
 
 
+def test_a_follower_calls_without_a_transaction_while_too_many_voters_hear_no_leader() -> None:
+    def story(node: Led, watching: LeaderWatch, now: list[float]) -> None:
+        node.connect()
+        node.take_block(b"one")
+        for now[0], callers in ((0, set()), (9, set()), (10, {ME})):
+            watching.received(BEFORE, LeadershipCall(term=0, leader_id=BEFORE))
+            watching.look()
+            assert watching.callers() == callers
+        now[0] = 15
+        assert watching.callers() == set()
+
+    run_story(story)
+
+
 def executed(node: Led, height: int, arrived_s: float, time_s: float, *transactions: bytes) -> Any:
     """Returns an executed block of the first term."""
     node.replica.arrivals.note(height, int(arrived_s * SECOND_US))
