@@ -529,7 +529,8 @@ def test_with_both_keys_a_guarded_correction_needs_no_approval(world: World) -> 
 
 def test_a_number_that_becomes_a_text_is_announced(world: World) -> None:
     pack = world.twin()
-    result = world.run("twin", "correct", pack, "soh", "2026-01-01T00:15Z", "21,5", "--reason", "r")
+    words = "twin", "correct", pack, "soh", "2026-01-01T00:15Z", "21,5", "--reason", "r"
+    result = world.run(*words, "--text")
     assert 'is a number, but "21,5" is not, so sums and means will leave it out' in result.stderr
 
 
