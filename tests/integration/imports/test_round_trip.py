@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.nodes.devnets import running_devnet
 from tests.support.twins.dtdl import content, interface, prop
-from twinledger.client import LedgerWarning, Timestamp, connect_sync
+from twinledger.client import LedgerWarning, Timestamp, allow_implausible, connect_sync
 from twinledger.ledger.limits import HOUR_US
 
 START_US = 20_000 * 24 * HOUR_US
@@ -36,7 +36,7 @@ def filled(ledger):
     twins.create("=A1+B2-M1", set={"Flow [l/s]": 1, "site/town": "Ulm"})
     twins.relate("pump-7", "feeds", "AHU 1/2")
     twins.relate("=A1+B2-M1", "located in", "pump-7")
-    with warnings.catch_warnings(action="ignore", category=LedgerWarning):
+    with warnings.catch_warnings(action="ignore", category=LedgerWarning), allow_implausible():
         twins.record("pump-7", {"flow": [(START_US + n * HOUR_US // 3, n / 4) for n in range(50)]})
         twins.record("pump-7", {"flow": [(START_US, 9.5), (START_US, 0.0), (Timestamp(20), 1)]})
         twins.record("=A1+B2-M1", {"Motor current": [*enumerate(VALUES, START_US)]})
@@ -52,11 +52,14 @@ def members(path):
 def test_an_archive_makes_an_equal_ledger_and_loads_only_once(filled, tmp_path):
     assert type(filled.twins.get("pump-7").reported) is dict  # as in 1.0.0, without own names
     filled.export(tmp_path / "first.zip", samples=True)
-    assert not filled.imports.plan(tmp_path / "first.zip").new.total
+    (refusal,) = filled.imports.plan(tmp_path / "first.zip").refusals
+    assert refusal.code == "BAD_SAMPLE_TIME"
     with (
+        allow_implausible(),
         running_devnet(tmp_path / "new") as new,
         connect_sync(profile=new.layout.profile, identity=new.layout.identity()) as ledger,
     ):
+        assert not filled.imports.plan(tmp_path / "first.zip").new.total
         plan = ledger.imports.plan(tmp_path / "first.zip")
         assert filled.chain_id.hex() in str(plan)
         assert ledger.imports.run(plan).recorded.samples == 53 + len(VALUES)

@@ -90,7 +90,7 @@ async def _fill(layout: Layout) -> Depot:
         await ledger.identities.admit(meter.name, meter.public_key, Role.DEVICE)
         await ledger.models.add(_MODEL)
         await _create(ledger, start_us)
-        with patch.object(guards, "observed_us", return_value=0):  # as another client would
+        with patch.object(guards, "observed_us", return_value=None):  # as another client would
             hostile = await _add_hostile(ledger)
         await _add_predictions(ledger, start_us)
         with pytest.warns(LedgerWarning, match="utility/stop@1 failed"):
