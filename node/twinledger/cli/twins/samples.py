@@ -413,6 +413,7 @@ async def _import_private(
     file, indexes, changes, left_out = await _lacking(
         ledger, twin_id, series, source, file, sending
     )
+    write.require_named_terms(Samples(file.times_us, file.values))
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
     if changes and not write.terms.bindings:
         detail = "the samples to correct are public, and their corrections would be public too"

@@ -55,6 +55,7 @@ def test_a_file_that_is_recorded_already_is_refused_for_a_later_reader(clinic, t
     record = "twin", "record", twin, "pulse", "--csv", table((7, 77)), "--for"
     run(*record, "member:clinic")
     clinic.content.share(twin, "pulse", INSURER)
+    assert "READERS_DIFFER" in run(*record, *INSURER).output
     with refused(Code.IMPORT_REFUSED, "--existing-terms"):
         clinic.imports.load(table((7, 77)), twin=twin, readers=INSURER)
 

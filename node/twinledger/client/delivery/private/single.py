@@ -8,7 +8,7 @@ from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.committing import submit_surely
 from twinledger.client.delivery.private.courier import PrivateCourier
 from twinledger.client.delivery.private.repeats import checked_times
-from twinledger.client.delivery.private.sorting import error_of
+from twinledger.client.delivery.private.sorting import under_other_terms
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
@@ -77,13 +77,15 @@ class PrivateWrite:
         operations = [*self._courier.binds, *(Operation(commit_segment=each) for each in segments)]
         return Outlook(operations, [*dict.fromkeys(each.binding for each in parcels)])
 
+    def require_named_terms(self, samples: Samples) -> None:
+        """Raises READERS_DIFFER unless the named terms apply to samples, recorded or not."""
+        runs = [Run(*self._names, samples, ())] if samples else []
+        for each in under_other_terms(self._courier.terms, self._courier.chooser, runs):
+            raise each.error
+
     def skip(self) -> None:
-        """Raises or warns if the named readers have no effect, since no sample is new."""
-        chooser, latest = self._courier.chooser, self.terms.latest
-        is_known = latest and latest.owner and not latest.erased
-        if latest and is_known and (fault := chooser.mismatch(self.terms, latest, latest.from_us)):
-            raise error_of(fault, *self._names)
-        warn(chooser.unheeded(self.terms, self._names[0]))
+        """Warns if the named readers have no effect, since no sample is new."""
+        warn(self._courier.chooser.unheeded(self.terms, self._names[0]))
 
     async def send(self, *, together: bool = False) -> list[TransactionReceipt]:
         """Sends the samples of the last `check`; if `together`, in one transaction."""
