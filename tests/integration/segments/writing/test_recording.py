@@ -112,15 +112,16 @@ def test_a_time_that_a_private_series_has_is_a_warning_for_its_readers(site, cli
 
 
 def test_a_client_that_has_missed_the_upgrade_still_writes_in_private(site, clinic, twin):
+    clinic.twins.record(twin, {"heat": [(site.now - timedelta(minutes=1), 1.0)]})
     clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
 
     async def write():
         async with site.connect() as ledger:
-            session_of(ledger).reporters.members.clear()
+            session_of(ledger).has_protocol_3 = False
             await ledger.twins.record(twin, {"pulse": [(site.now, 1)], "heat": [(site.now, 2.0)]})
 
     asyncio.run(write())
-    assert (values(clinic, twin), values(clinic, twin, "heat")) == ([1], [2.0])
+    assert (values(clinic, twin), values(clinic, twin, "heat")) == ([1], [1.0, 2.0])
 
 
 def test_a_client_that_has_missed_the_upgrade_shows_no_value_to_another_member(
@@ -135,10 +136,8 @@ def test_a_client_that_has_missed_the_upgrade_shows_no_value_to_another_member(
 
     async def write():
         async with site.connect() as ledger:
-            session_of(ledger).reporters.members.clear()
-            session_of(ledger).note_protocol(
-                session_of(ledger).nodes.current.endpoint, b"", is_believed=True
-            )
+            session_of(ledger).has_protocol_3 = False
+            session_of(ledger).believe_protocol()
             await ledger.twins.record(twin, {"word": [(site.now, SECRET)]})
 
     with monkeypatch.context() as patch:
