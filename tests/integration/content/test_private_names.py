@@ -216,5 +216,8 @@ def test_a_write_with_a_mistyped_id_is_in_no_block(site, ledger, twin):
     for command in (("set", f"{twin}x", f"tenant={SECRET}"), ("record", f"{twin}x", "p", SECRET)):
         for options in ([], ["--public"]):
             assert refusal("twin", *command, *options, *access) == Code.TWIN_NOT_FOUND
+    mistyped = op.update_twin(f"{twin}x", set={"tenant": SECRET})
+    with pytest.raises(LedgerError, match="TWIN_NOT_FOUND"):
+        ledger.submit(op.ask_approval([mistyped], ["member:clinic"], "why"))
     items = [op.create_twin(f"{twin}-b"), op.update_twin(f"{twin}-b", set={"flow": 1})]
     assert [each.error for each in ledger.submit_many(items)] == [None, None]

@@ -38,6 +38,7 @@ from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, Refusal
+from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.creations import (
@@ -369,6 +370,8 @@ class Screening:
                     refusals[transaction.id] = _refusal(
                         judge.refusals[0], awaited.get(transaction.id, ())
                     )
+                elif missing := _asked_for_missing_twin(state, transaction, awaited):
+                    refusals[transaction.id] = missing
                 elif self._series.is_on and (exposed := self._series.refusal(state, transaction)):
                     refusals[transaction.id] = exposed
                 elif not transaction.salt.startswith(PUBLIC_SALT) and (
@@ -394,6 +397,18 @@ def _refusal(rejection: Refusal, awaited: Container[str]) -> LedgerError:
         return _too_early()
     subject = rejection.detail if code in _WITH_DETAIL else ""
     return kept_out(code, rejection.failed_operation or 0, subject)
+
+
+def _asked_for_missing_twin(
+    state: StateView, transaction: Transaction, awaited: Awaited
+) -> LedgerError | None:
+    """Returns the refusal of an approval for a twin that does not exist. Asking for it succeeds."""
+    expected = created_twins(transaction) | awaited.get(transaction.id, set())
+    for index, operation in with_asked(transaction.operations):
+        twin_id = written_twin(operation)
+        if twin_id and twin_id not in expected and state.get(state_keys.twin_key(twin_id)) is None:
+            return kept_out(Code.TWIN_NOT_FOUND, index, twin_id)
+    return None
 
 
 def _is_private_write(transaction: Transaction) -> bool:
