@@ -44,6 +44,7 @@ from twinledger.twins.private.collections import first_kept_day
 from twinledger.twins.state_keys import series_leaf_key
 
 _SAMPLES_MAX: Final = 10_000_000
+_SHORTER: Final = "Name a --keep that does not reach back so far, or wait until it does not."
 _HARMLESS_GAPS: Final = ("erased", "expired", "refused")
 """These hide no sample that counts."""
 
@@ -121,6 +122,10 @@ async def _plan(ledger: Ledger, twin_id: str, series: str, days: int) -> _Plan:
         raise LedgerError(Code.BAD_REQUEST, detail)
     from_us = first_kept_day(days, ledger.now_us) * DAY_US
     _require_only_own(twin, series, periods, from_us)
+    begun_us = min(each.from_us for each in periods)
+    if begun_us > from_us and any(each.erased for each in record.bindings):
+        detail = f"{subject} is erased up to {time_text(begun_us)}, and this would undo that"
+        raise LedgerError(Code.BAD_REQUEST, detail, next_step=_SHORTER)
     samples = await _young_samples(ledger, twin_id, series, from_us)
     for each in periods:
         is_shorter = 0 < each.keep_days < days
@@ -156,8 +161,7 @@ def _require_only_own(
 
 def _too_young(cause: str, until_us: int) -> LedgerError:
     detail = f"{cause}, up to {time_text(until_us)}, and they could not be recorded as they were"
-    step = "Name a --keep that does not reach back so far, or wait until it does not."
-    return LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+    return LedgerError(Code.BAD_REQUEST, detail, next_step=_SHORTER)
 
 
 async def _young_samples(ledger: Ledger, twin_id: str, series: str, from_us: int) -> Samples:

@@ -153,6 +153,13 @@ def test_shortening_gives_no_sample_to_a_later_reader(clinic, aged, run, tmp_pat
     assert values(clinic, aged) == [77, 60]
 
 
+def test_shortening_reopens_no_erased_period(clinic, aged, run, tmp_path):
+    clinic.content.erase(aged, "telemetry/pulse")
+    clinic.content.share(aged, "pulse", ["member:maker"])
+    options = "--keep", "30d", "--copy", tmp_path / "copy.csv", "--yes"
+    assert "this would undo that" in run("twin", "shorten", aged, "pulse", *options).output
+
+
 def test_an_interrupted_shortening_is_completed_from_its_copy(
     clinic, aged, run, tmp_path, monkeypatch
 ):
