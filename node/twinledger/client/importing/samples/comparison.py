@@ -40,6 +40,7 @@ from twinledger.client.reading.series.corrected_hours import (
     FormerSamples,
 )
 from twinledger.client.reading.series.filled_hours import hour_of
+from twinledger.client.records.twins import Twin
 from twinledger.exchange.records import Fate, Item, Position, advising
 from twinledger.files import shells
 from twinledger.inputs.fitting import ResolvedModel, Slot
@@ -68,6 +69,11 @@ _BESIDE_PRIVATE: Final = advising(
     "the twin has private data, and this would be a new, public series; name its readers to keep it"
     " private; --public shows it to every member for ever, and --ignore leaves it out",
     "public ignore",
+)
+_PRIVATE_ELSEWHERE: Final = advising(
+    "the twin is new, and the series is private on other twins of this import, so the id may be"
+    " mistyped; name its readers to keep it private, or --public shows it to every member for ever",
+    "public",
 )
 _PRIVATE: Final = advising(
     "the series has the name of a private property; --public shows it to every member for ever, and"
@@ -202,18 +208,30 @@ class SampleComparison:
     def _public_fault(self, series: StagedSeries) -> str:
         comparison, twin_id = self._comparison, series.twin_id
         twin = whole(comparison.existing.get(twin_id))
-        if twin and not comparison.is_public and has_private_name(twin, series.path):
-            return _PRIVATE
-        if self._private and not comparison.is_public and self._private.may_be_oversight(series):
-            return _BESIDE_PRIVATE
         known = [each.name for each in twin.series] if twin else []
-        if twin and twin.contents and not comparison.is_public and series.path not in known:
-            return _BESIDE_PRIVATE
+        if not comparison.is_public and (doubt := self._doubt_of_public(series, twin)):
+            return doubt
         if series.path not in known:
             self._new_series[twin_id] += 1
             if len(known) + self._new_series[twin_id] > (limit := comparison.limits.max_properties):
                 return f"a twin may have {limit:,} series; a vote can raise max_properties"
         return ""
+
+    def _doubt_of_public(self, series: StagedSeries, twin: Twin | None) -> str:
+        """Returns why a public series may be meant to be private, if so."""
+        if twin is None:
+            is_doubtful = series.path in self._private_names and not series.is_from_ledger
+            return _PRIVATE_ELSEWHERE if is_doubtful else ""
+        if has_private_name(twin, series.path):
+            return _PRIVATE
+        if self._private and self._private.may_be_oversight(series):
+            return _BESIDE_PRIVATE
+        is_new = all(each.name != series.path for each in twin.series)
+        return _BESIDE_PRIVATE if is_new and twin.contents else ""
+
+    @cached_property
+    def _private_names(self) -> set[str]:
+        return {name for _, name in self._comparison.staging.private}
 
     def _mixed_units(self, series: StagedSeries) -> str:
         """Returns a cause if files or parts state different units, and no model converts them."""
