@@ -115,7 +115,7 @@ def backup(
     """
     from twinledger.maintenance.backup import write_backup
     from twinledger.maintenance.backup_folder import BackupFolder
-    from twinledger.maintenance.content_backup import PRIVATE
+    from twinledger.maintenance.content_backup import PRIVATE, node_has_content
     from twinledger.maintenance.live_backup import back_up_running
 
     if len(paths) != (1 if name else 2):
@@ -128,7 +128,10 @@ def backup(
         if not no_content:
             local = _settings_in_devnet(name, devnet, profile) if name else _settings_of(paths[0])
             source = _content_source(content, local, out)
-        refuse_holder = source is None and not no_content
+        if source:
+            _require_same_node(source.settings.node.id, local.node.id if local else name)
+        # Settings whose folders are empty may be another node's, or their disk not mounted.
+        refuse_holder = not no_content and not (source and node_has_content(source.settings))
         if name is None:
             height = write_backup(paths[0], out, refuse_holder=refuse_holder)
         else:
@@ -155,6 +158,12 @@ def backup(
             click.echo(_CONTENT_SAVED.format(folder=out / PRIVATE, items=items, command=command))
     if is_current is False and not allow_behind:
         click.get_current_context().exit(1)
+
+
+def _require_same_node(of_content: str, backed_up: str | None) -> None:
+    """Refuses the content of another node. A node that is named by its address passes."""
+    if backed_up and ":" not in backed_up and backed_up != of_content:
+        raise click.UsageError(f"--content has the settings of {of_content}, not of {backed_up}")
 
 
 def _settings_of(data_dir: Path) -> "Configuration | None":
