@@ -247,7 +247,8 @@ class LeaderWatch:
         self._note_claims(now_s)
         self._look_at_certification(now_s)
         is_due = new or now_s - self._called_s >= REPEAT_S
-        complains = self.starvation.sentence or self.replica.bans.leaderless
+        is_unled = self.replica.bans.leaderless and self.replica.leadership is None
+        complains = self.starvation.sentence or is_unled
         if is_due and (complains or self._is_calling(now_s)):
             self._called_s = now_s
             self._send_call()
