@@ -196,7 +196,8 @@ def test_another_members_rule_acts_once_it_is_accepted_and_granted_its_rights(
 def test_another_members_rule_that_creates_twins_is_accepted_once_it_is_offered(
     user: User, devnet: Path
 ):
-    Path("order").write_text('rule order for model "Kiln" when hot then create "Job" related by at')
+    rule = 'rule order for model "Kiln" when reported.hot then create "Job" related by at'
+    Path("order").write_text(rule)
     add = ("rule", "add", "order", "--devnet", devnet, "--as", "maintenance/admin")
     assert "offered to nobody" in user.type(*add)
     accept = ("rule", "accept", "maintenance/order@1", "--devnet", devnet)

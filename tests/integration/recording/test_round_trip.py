@@ -92,8 +92,8 @@ def test_a_range_has_its_samples_in_the_order_of_recording(world: World, verify:
         assert ledger.twins.samples("pump-7", "flow") == FLOW
         some = ledger.twins.samples("pump-7", "flow", FLOW.times_us[1], FLOW.times_us[3])
         assert some.values == [2, 3, 5, 6.25]
-        with pytest.warns(LedgerWarning, match="no series level"):
-            assert not ledger.twins.samples("pump-7", "level")
+        with pytest.raises(LedgerError, match="no series level"):
+            ledger.twins.samples("pump-7", "level")
         with pytest.raises(LedgerError, match="TWIN_NOT_FOUND"):
             ledger.twins.samples("pump-9", "flow")
 

@@ -25,7 +25,11 @@ def ledger():
 def served(ward, name):
     """Returns the calls with which an identity gets anything from the owner's node."""
     transport, [entry], day = ward.transport(name), ward.entries(), ward.day._asdict()
-    stub = transport.nodes_of(["member:clinic"])[0].segments
+
+    async def connected():  # a channel belongs to the loop in which it is opened
+        return transport.nodes_of(["member:clinic"])[0].segments
+
+    stub = ward.run(connected())
     segment = {**day, "root": entry.root, "file": entry.file, "hours": entry.hours}
     notice = pb.ReadExcerptRequest(segment=segment, height=entry.origin.height, prefix="bed")
     latest = pb.FindLatestRequest(twin_id=ward.twins[0])

@@ -332,7 +332,7 @@ def test_a_withheld_segment_does_not_put_the_owners_seal_in_the_place_of_the_oth
     reader, start = ward.ledger.client("insurer"), ward.day.day * DAY_US
     reader.linearize()
     with redirected(lambda _: None):
-        samples = reader.twins.samples(ward.twins[0], "pulse")
+        samples = reader.twins.samples(ward.twins[0], "pulse", partial=True)
         proof = reader.prove(proofs.private_series(ward.twins[0], "pulse", start, start + DAY_US))
     assert (samples.values, len(samples.gaps), proof.series.seals) == ([10], 1, ())
 
