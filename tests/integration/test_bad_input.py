@@ -110,9 +110,9 @@ def test_a_bad_operation_gets_its_own_code_and_changes_nothing(node, code):
 
 def test_operations_of_one_transaction_succeed_or_fail_together(node):
     before = twin(node)
-    raw = node.transaction(update(TWIN, set_("flow", 5)), update("nobody", set_("flow", 1)))
+    raw = node.transaction(update(TWIN, set_("flow", 5)), create(TWIN))
     status = node.submit(raw)
-    assert (status.receipt.outcome, status.receipt.code) == ("REJECTED", "TWIN_NOT_FOUND")
+    assert (status.receipt.outcome, status.receipt.code) == ("REJECTED", "TWIN_EXISTS")
     assert status.receipt.failed_operation == 1
     assert twin(node) == before
 

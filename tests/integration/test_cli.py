@@ -197,7 +197,7 @@ def row_of(output: str, name: str) -> str:
 
 
 def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devnet: Path) -> None:
-    json_of(run, "twin", "create", "offer-1")
+    json_of(run, "twin", "create", "offer-1", "note=none")
     first = json_of(run, "twin", "set", "offer-1", "terms/price=secret-1", *FOR_MAINTENANCE)
     assert "keeps member:maintenance from reading terms/price" in first["warnings"][0]
     json_of(

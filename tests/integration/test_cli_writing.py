@@ -55,10 +55,10 @@ def test_each_way_of_writing_satisfies_a_sign_off_with_a_second_key(
     one = write_lines("one.jsonl", {"operation": "update", "twin": "pump-7", "set": {"flow": 1}})
     for words in (
         "twin set pump-7 --desired limit=9",
-        "twin set pump-7 price=9 --for member:maintenance",
         "twin record pump-7 level 1",
         "twin record pump-7 level --csv a.csv",
         f"tx submit {one}",
+        "twin set pump-7 price=9 --for member:maintenance",
     ):
         assert "SIGN_OFF_MISSING" in run(*words.split()).stderr, words
         json_of(run, *words.split(), *also, "--dry-run")

@@ -207,7 +207,8 @@ async def report(project: Project, girders: Sequence[Element], path: str, dated:
         *(
             operations.update_twin(each.id, set={path: each.size[1]}, observed_at=dated)
             for each in girders
-        )
+        ),
+        public=True,  # a girder's drawing is private
     )
 
 

@@ -109,8 +109,8 @@ def recorded(site, *words):
 
 def test_a_new_public_series_beside_private_ones_must_be_declared(site, clinic, twin, table):
     recorded(site, twin, "heat", "37", "--for", "member:insurer")
-    assert "new, public one" in recorded(site, twin, "pulse", "60")
-    with refused(Code.IMPORT_REFUSED, "new, public one"):
+    assert "is new, and its twin has private data" in recorded(site, twin, "pulse", "60")
+    with refused(Code.IMPORT_REFUSED, "new, public series"):
         clinic.imports.load(table(60), twin=twin)
     recorded(site, twin, "pulse", "61", "--public")
     recorded(site, twin, "pulse", "62")

@@ -56,20 +56,21 @@ def queue(clinic, path, reading, named):
 def test_a_private_reading_keeps_its_readers_and_shuts_out_earlier_releases(
     site, clinic, twin, path, deliver
 ):
+    clinic.twins.record(twin, {"heat": [(site.now, 0.5)]})
     queue(clinic, path, Reading(twin, "heat", site.now, 1.0), None)
     assert queue(clinic, path, Reading(twin, "pulse", site.now, 1), INSURER) == b"TLO3"
     status, _ = deliver(
         Reading(twin, "pulse", site.now, 2), Reading(twin, "pulse", site.now, 3, readers=["all"])
     )
     assert [each.code for each in status.problems] == [Code.READERS_DIFFER]
-    assert (values(clinic, twin), values(clinic, twin, "heat")) == ([1, 2], [1.0])
+    assert (values(clinic, twin), values(clinic, twin, "heat")) == ([1, 2], [0.5, 1.0])
     assert readers(clinic, twin) == {"pulse": BOTH}
     with refused(Code.BAD_REQUEST, "every member would see"):
         deliver(Reading(twin, "name", site.now, SECRET, Kind.PROPERTY), readers=INSURER)
 
 
-def test_a_lookalike_of_a_private_series_is_set_aside_even_if_it_is_put_first(
-    site, clinic, new_twin, deliver, caplog
+def test_a_new_public_series_is_set_aside_even_if_it_is_put_before_a_private_one(
+    site, clinic, new_twin, deliver
 ):
     twin = new_twin("Stretcher")
     status, _ = deliver(
@@ -77,8 +78,7 @@ def test_a_lookalike_of_a_private_series_is_set_aside_even_if_it_is_put_first(
         Reading(twin, "battery", site.now, 2),
         Reading(twin, "heart_rate", site.now, 3, readers=INSURER),
     )
-    assert (status.rejected, caplog.text.count("battery begins in PUBLIC")) == (1, 1)
-    assert clinic.twins.get(twin).latest == {"battery": 2, "heart_rate": 3}
+    assert (status.rejected, clinic.twins.get(twin).latest) == (2, {"heart_rate": 3})
 
 
 def test_an_erasure_leaves_no_reading_or_digest_even_after_a_reopening(

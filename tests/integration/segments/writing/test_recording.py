@@ -74,7 +74,7 @@ def test_a_writer_who_may_not_read_and_names_nobody_writes_to_the_readers(site, 
 
 def test_a_call_begins_a_public_series_beside_private_ones_only_if_it_says_so(site, clinic, twin):
     clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
-    with refused(Code.BAD_REQUEST, "heat would be a new, public one") as caught:
+    with refused(Code.PROPERTY_IS_PRIVATE, "heat of .* is new") as caught:
         clinic.twins.record(twin, {"pulse": [(site.now, 1)], "heat": [(site.now, 1.0)]})
     assert len(caught.value.unrecorded) == 2
     clinic.twins.record(twin, {"heat": [(site.now, 2.0)]}, public=True)
@@ -82,22 +82,18 @@ def test_a_call_begins_a_public_series_beside_private_ones_only_if_it_says_so(si
     assert (values(clinic, twin), values(clinic, twin, "heat")) == ([], [2.0, 3.0])
 
 
-def test_a_batcher_that_may_not_read_hands_back_a_lookalike_and_warns_of_another_name_once(
-    site, clinic, new_twin
-):
+def test_a_batcher_that_may_not_read_hands_back_a_new_name_each_time(site, clinic, new_twin):
     twin = new_twin("Stretcher")
+    clinic.twins.record(twin, {"battery": [(site.now - timedelta(minutes=1), 0)]})
     clinic.submit(op.bind_series(twin, ["heartRate"], BOTH))
     clinic.access.grant(twin, "identity:maker/monitor", [Permission.WRITE])
-    with (  # noqa: PT031
-        pytest.warns(LedgerWarning, match="battery begins in PUBLIC") as caught,
-        site.client("maker/monitor").twins.batcher() as batcher,
-    ):
+    with site.client("maker/monitor").twins.batcher() as batcher:
         for value in (1, 2):
             for name in ("Heart_Rate", "battery", "heartRate"):
                 batcher.add(twin, name, value)
-            with refused(Code.BAD_REQUEST, "the private series heartRate"):
+            with refused(Code.PROPERTY_IS_PRIVATE, "Heart_Rate.* is new"):
                 batcher.flush()
-    assert (len(caught), clinic.twins.get(twin).latest) == (1, {"battery": 2, "heartRate": 2})
+    assert clinic.twins.get(twin).latest == {"battery": 2, "heartRate": 2}
 
 
 def test_a_time_that_a_private_series_has_is_a_warning_for_its_readers(site, clinic, twin):
@@ -220,7 +216,7 @@ def test_a_batcher_goes_around_bad_samples_and_reads_only_changed_twins_again(
             batcher.add(twin_id, "pulse", 2)
         with refused(Code.TWIN_RETIRED):
             batcher.flush()
-    assert [each.twin_id for each in asked] == twins[1:]
+    assert {each.twin_id for each in asked} == {twins[1]}
     assert [values(clinic, each) for each in twins] == [[1, 2], [1]]
 
 

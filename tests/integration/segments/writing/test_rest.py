@@ -47,7 +47,7 @@ def test_a_request_binds_its_series_and_a_later_one_stays_private(tmp_path, monk
         assert erp.refusal(f"{line}?ask=please", {"value": 1})[1] == "NOT_APPROVABLE"
         assert erp.refusal(line, {"value": 1}, If_Match='"2"')[1] == "BAD_REQUEST"
         for query in ("", "?ask=please&approvers=member:utility", "?dry_run=true"):
-            assert erp.refusal(f"{line}s{query}", {"value": 1})[1] == "BAD_REQUEST"
+            assert erp.refusal(f"{line}s{query}", {"value": 1})[1] == "PROPERTY_IS_PRIVATE"
         assert erp.write(f"{line}s?public=true", {"value": 1})["version"]
 
         name = Idempotency("k", b"").name("utility/erp")
