@@ -50,6 +50,7 @@ from twinledger.twins.rules.records import ACCEPTANCES, RULES
 from twinledger.twins.state_keys import TWINS
 from twinledger.v1 import ledger_service_pb2
 
+START_US = 20_089 * 24 * HOUR_US
 TRIES = 4
 Read = Callable[[Ledger], Awaitable[Any]]
 
@@ -147,7 +148,9 @@ PROVEN: dict[str, Read] = {
         ledger.twins.list(prefix="pump", owner="utility")
     ),
     "TwinService.GetHistory": lambda ledger: listed(ledger.twins.history("pump-7")),
-    "TwinService.GetTotals": lambda ledger: ledger.twins.totals("tank-1", "level", 0, 26 * HOUR_US),
+    "TwinService.GetTotals": lambda ledger: ledger.twins.totals(
+        "tank-1", "level", START_US, START_US + 26 * HOUR_US
+    ),
     "TwinService.Trace": _traced,
     "TwinService.Watch": watched,
     "TwinService.GetAccess": lambda ledger: _without_height(ledger.access.policy("pump-7")),
@@ -168,6 +171,7 @@ PROVEN: dict[str, Read] = {
 
 UNPROVEN: dict[str, str] = {
     "LedgerService.Simulate": "what would happen is on no ledger; the SDK says it is unproven",
+    "LedgerService.CheckPaths": "a trusted node or enough members: clients/test_secrets.py",
     "ConsortiumService.ListApprovals": "each record is then proven: approvals/test_lies.py",
     "ConsortiumService.PreviewApproval": "its record is proven too; the rest is like Simulate",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
@@ -236,7 +240,11 @@ async def fill(ledger: Ledger) -> None:
         op.create_twin("tank-1"),
         op.create_twin("pump-7", set={"flow": 1.0, "on": True}, model="m:1"),
         op.relate("pump-7", "feeds", "tank-1"),
-        record("tank-1", batch("level", [1], [1.5]), batch("level", [24 * HOUR_US], [2.5])),
+        record(
+            "tank-1",
+            batch("level", [START_US], [1.5]),
+            batch("level", [START_US + 24 * HOUR_US], [2.5]),
+        ),
         op.register_model(model("dtmi:utility:Pump;1", prop("flow", "double"))),
         op.register_model(model("dtmi:utility:Tank;1")),
     )

@@ -28,7 +28,9 @@ def records(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]
             twins.create("big", set={f"p{n:03}": ["x" * 50] * 5 for n in range(100)})
             twins.update(NAME, set={"price": "a secret"}, readers=[])
             twins.relate(NAME, "feeds", "big")
-            twins.record(NAME, {"heat": [(NOON, 20.5), (NOON + timedelta(minutes=1), 21.5)]})
+            twins.record(
+                NAME, {"heat": [(NOON, 20.5), (NOON + timedelta(minutes=1), 21.5)]}, public=True
+            )
             yield {
                 "receipt": receipt,
                 "twin": twins.get(NAME),

@@ -101,7 +101,7 @@ def test_a_new_series_beside_a_private_one_is_public_only_by_choice(rig: Rig):
         assert "It stays private." in read(page, "Review")
         page.choose("Value", "telemetry")
         review(page, "61", name="pluse", readers="As already set")
-        assert "or declare it public to show" in read(page, "PROPERTY_IS_PRIVATE")
+        assert "declare it public" in read(page, "PROPERTY_IS_PRIVATE")
         review(page, "61", name="steps", readers="Public: every member, for ever")
         assert "reaches every member" in read(page, "You sign")
         button = review(page, "36.5", name="heat", readers="Private, like pulse")

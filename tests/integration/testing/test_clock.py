@@ -65,7 +65,7 @@ def test_a_rule_follows_what_a_trigger_did_to_a_related_twin(alone):
     maker.twins.create("pump", set={"on": True})
     maker.twins.relate("pump", "feeds", "tank")
     add_rule(maker, "tank", "when !empty for 1h then set empty = true")
-    add_rule(maker, "pump", "when related(feeds).empty for 3h then set on = false")
+    add_rule(maker, "pump", "when related(feeds).reported.empty for 3h then set on = false")
     alone.advance(days=1)
     assert effect_times_us(maker, "pump") == pytest.approx([start_us + 4 * HOUR_US], abs=SLACK_US)
 

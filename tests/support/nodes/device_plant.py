@@ -7,8 +7,8 @@ from pathlib import Path
 
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Ledger, Profile, Role, connect
-from twinledger.client.connection.warning import redirected
 from twinledger.connectors import Outbox, Problem, Reading
+from twinledger.ledger.errors import Code, suppress_codes
 
 START_US = 1_700_000_000_000_000
 
@@ -49,8 +49,9 @@ class Plant:
 async def values(ledger: Ledger, twin: str, series: str = "flow") -> list[object]:
     """Returns a series' values in the order of their recording."""
     await ledger.linearize()
-    with redirected(lambda _: None):  # the series need not exist yet
+    with suppress_codes(Code.NO_SUCH_SERIES):  # the series need not exist yet
         return [*(await ledger.twins.samples(twin, series)).values]
+    return []
 
 
 async def rejected_since(ledger: Ledger, height: int) -> int:

@@ -82,6 +82,7 @@ def test_a_fresh_start_before_and_after_every_transaction_neither_loses_nor_doub
         raise Outdated("interrupted")
 
     plant.configure(pulse=PRIVATE + "\nnumeric = true", heat="")
+    plant.client.twins.record(plant.twin, {"heat": [(10**15, -1)]})  # so it is no new name
     for n in range(6):
         plant.send({"pulse": n, "heat": n}, days_ago=n % 2, partition=n // 4)
     plant.send({"pulse": "secret", "heat": 6})
@@ -90,7 +91,7 @@ def test_a_fresh_start_before_and_after_every_transaction_neither_loses_nor_doub
         patch.setattr(Positions, "commit", interrupted)
         with plant.running() as connector:
             plant.until_settled()
-    assert (plant.values(), plant.values("heat")) == ([*range(6)], [*range(7)])
+    assert (plant.values(), plant.values("heat")) == ([*range(6)], [*range(-1, 7)])
     assert (status := plant.command("status"))["rejected"] == 2
     assert "secret" not in f"{status} {plant.problems} {caplog.text}"
 

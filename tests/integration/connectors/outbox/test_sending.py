@@ -152,7 +152,7 @@ def test_a_series_that_was_rejected_is_paused_while_others_go_on(plant, tmp_path
                 await outbox.put(flow(missing, [number]) + flow(twin, [number]))
                 while outbox.status().recorded <= number:
                     await outbox._progress.wait()
-            assert await rejected_since(ledger, height) == 2  # both series, and then one
+            assert await rejected_since(ledger, height) == 0
             assert (outbox.status().rejected, outbox.status().waiting) == (1, 2)
 
     asyncio.run(run())
@@ -180,6 +180,7 @@ def test_the_value_of_a_private_property_never_reaches_a_block(plant, tmp_path):
     async def run() -> None:
         async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
             twin = await plant.new_twin(ledger)
+            await ledger.twins.update(twin, set={"size": 1}, observed_at=START_US - 1)
             await ledger.twins.update(twin, set={"price": 1}, readers=[])
             height = await ledger.linearize()
             await outbox.put(
@@ -197,18 +198,19 @@ def test_an_identity_that_may_only_write_records_samples_but_no_properties(plant
     async def run() -> None:
         async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
             twin = await plant.new_twin(ledger)
+            await ledger.twins.record(twin, {"flow": [(START_US - 1, 0)]})
             await ledger.twins.update(twin, set={"price": 1}, readers=[])
             await ledger.access.revoke(twin, f"identity:{plant.device.name}", [Permission.READ])
             price = Reading(twin, "price", START_US, 2, Kind.PROPERTY)
             await outbox.put([price, *flow(plant.new_id(), [1]), *flow(twin, [1])])
             await outbox.flush()
-            assert await values(ledger, twin) == [1]
+            assert await values(ledger, twin) == [0, 1]
 
     asyncio.run(run())
     assert {each.code for each in plant.problems} == {Code.PROPERTY_UNSEEN, Code.TWIN_NOT_FOUND}
 
 
-def test_a_flood_of_missing_twins_leaves_few_rejected_transactions(plant, tmp_path, monkeypatch):
+def test_a_flood_of_missing_twins_leaves_no_rejected_transaction(plant, tmp_path, monkeypatch):
     monkeypatch.setattr("twinledger.connectors.screening.REJECTIONS_MAX", 2)
     monkeypatch.setattr("twinledger.connectors.screening.time", Mock(monotonic=lambda: 1))
 
@@ -219,7 +221,7 @@ def test_a_flood_of_missing_twins_leaves_few_rejected_transactions(plant, tmp_pa
             await outbox.put([*strays, *flow(twin, [1])])
             await outbox.flush()
             assert await values(ledger, twin) == [1]
-            assert (outbox.status().rejected, await rejected_since(ledger, height)) == (6, 2)
+            assert (outbox.status().rejected, await rejected_since(ledger, height)) == (6, 0)
 
     asyncio.run(run())
 

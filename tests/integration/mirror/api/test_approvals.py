@@ -58,7 +58,7 @@ def test_a_fleet_rule_is_named_and_hides_twins_from_the_next_request_on(rig: Rig
     permissions = [Permission.READ, Permission.CORRECT]
     rule = op.rule("everyone:operator", permissions, effect=Effect.REVOKE)
     rig.write(op.put_fleet_rule("Mixer", rule))
-    assert rig.get("/twins", "clerk", model="Mixer")["items"] == []
+    assert rig.get("/twins", "clerk", model="label:Mixer")["items"] == []
     (named,) = rig.get("/twins/mixer")["policy"]["fleet_rules"]
     assert (named["model"], named["permissions"]) == ("Mixer", ["read", "correct"])
     assert rig.get("/members/utility/fleet-rules", "clerk")["rules"] == [named]

@@ -60,7 +60,7 @@ def test_pandas_reads_lists_and_samples_by_their_url(rig: Rig, form: str):
         "x-4",
         "x-3",
     ]
-    assert list(read("/twins?model=None&columns=id,size,size").columns)[4:6] == [
+    assert list(read("/twins?model=label:None&columns=id,size,size").columns)[4:6] == [
         "retired",
         "id:value",
     ]

@@ -89,12 +89,11 @@ def test_without_waiting_the_answer_says_only_that_the_node_has_it(rig: Rig):
 
 def test_the_detail_of_a_rejection_is_only_for_its_author_and_those_who_read_everything(rig: Rig):
     author, other = rig.admit("s-author"), rig.admit("s-other")
-    signed = rig.ledger.sign(
-        op.update_twin("s-telltale", set={"n": 1}), authors=[rig.identities[author]]
-    )
+    rig.write(op.create_twin("s-telltale"))
+    signed = rig.ledger.sign(op.create_twin("s-telltale"), authors=[rig.identities[author]])
     answers = {name: post(rig, signed.raw, name) for name in (author, None, other)}
     assert {(each.status_code, each.json()["code"]) for each in answers.values()} == {
-        (409, "TWIN_NOT_FOUND")
+        (409, "TWIN_EXISTS")
     }
     assert ["s-telltale" in each.text for each in answers.values()] == [True, True, False]
     assert answers[other].json()["receipt"]["outcome"] == "REJECTED"

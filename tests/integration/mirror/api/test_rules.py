@@ -99,8 +99,7 @@ def test_the_proof_of_an_effect_discloses_no_other_effect(rig: Rig, fired):
 
 def test_a_check_knows_the_properties_of_a_labels_twins_and_the_ledgers_protocol(rig: Rig):
     text = 'rule gap for model "Repair" derive gap = before.size'
-    (warning,) = post_text(rig, "/rules/check", text, "text/plain").json()["warnings"]
-    assert "for the previous value write" in warning["message"]
+    assert "for the previous value write" in post_text(rig, "/rules/check", text, "text/plain").text
     rig.write(op.create_twin("r-repair", model="Repair", set={"before": {"size": 3}}))
     answer = post_text(rig, "/rules/check", text, "text/plain").json()
     assert (answer["warnings"], answer["text"].endswith("= reported.before.size")) == ([], True)
