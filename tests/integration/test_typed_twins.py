@@ -243,7 +243,7 @@ def test_a_private_value_is_read_only_on_request_and_neither_printed_nor_publish
     ledger: SyncLedger, plant: Any
 ) -> None:
     ledger.typed.create("private", plant.Pump(price=4200), readers=[])
-    ledger.typed.update("private", plant.Pump(flow=1.0))
+    ledger.typed.update("private", plant.Pump(flow=1.0), public=True)
     public = ledger.typed.get("private", plant.Pump).reported
     assert public == plant.Pump(flow=1.0)
     ledger.typed.create("copy", public)

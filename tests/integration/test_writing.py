@@ -166,6 +166,7 @@ def test_a_node_that_denies_a_write_cannot_have_it_applied_twice(plant, twin, mo
     with connect_sync(profile=plant.profile, identity=plant.admin) as ledger:
         ledger.twins.create(twin, set={"o": {"n": 0}})
         monkeypatch.setattr(Session, "is_own", lambda *_: is_own)
+        monkeypatch.setattr(Session, "trusts", lambda *_: True)
         monkeypatch.setattr(Sender, "submit", denied)
         with pytest.raises(Rejected):
             ledger.twins.update(twin, increment={"o/n": 1})

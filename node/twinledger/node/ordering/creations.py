@@ -14,7 +14,7 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.pool import Pool
 from twinledger.twins.operations.parsed import ParsedOperation
 from twinledger.twins.operations.series_exposure import with_asked
-from twinledger.v1.operation_pb2 import CreateTwin, Relate, Unrelate
+from twinledger.v1.operation_pb2 import AnswerCommand, CreateTwin, Relate, Unrelate
 
 type Awaited = dict[TransactionId, set[TwinId]]
 """For some transactions, their twins that an earlier transaction is about to create."""
@@ -25,8 +25,16 @@ _SWEPT_MIN: Final = 1024
 def written_twin(operation: ParsedOperation) -> TwinId | None:
     """Returns the twin that an operation creates or writes to, if it names one."""
     message = operation.kind.message
+    if message is AnswerCommand and _only_makes_a_block(operation):
+        return None
     name = "source_id" if message is Relate or message is Unrelate else "twin_id"
     return getattr(operation.value, name, None)
+
+
+def _only_makes_a_block(operation: ParsedOperation) -> bool:
+    """Clients answer request 0, which never exists, without a value to move block time on."""
+    answer = operation.value
+    return answer.number == 0 and answer.result is None and not answer.error
 
 
 def written_twins(transaction: Transaction) -> set[TwinId]:

@@ -120,7 +120,7 @@ def test_a_period_can_be_cut_and_grouped_by_who_had_the_twins(rig: Rig):
     (member,) = rig.get(ranking, group_by="custodian")["members"]
     assert (member["member"], member["sum"], member["max_twin"]) == ("utility", 48, "z-meter")
     assert rig.request(f"{ranking}&twin:group_by=owner&format=csv").text.startswith('"member"')
-    assert rig.get(ranking, held_by="nobody")["twins"] == []
+    assert rig.refusal(ranking, held_by="nobody") == (400, "BAD_FILTER")
     assert rig.get(f"{TOTALS}?{SPRING}&tz=UTC", owned_by="utility")["totals"]["sum"] == 48
     assert rig.refusal(ranking, group_by="model") == (400, "BAD_REQUEST")
     assert rig.refusal(f"{TOTALS}?{SPRING}&tz=UTC", held_by="utility", proof="true")[0] == 400

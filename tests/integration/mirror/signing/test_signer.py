@@ -261,7 +261,7 @@ def test_an_erasure_destroys_the_hash_of_a_request_and_no_other_request_gets_its
 
 
 def test_a_private_property_stays_private_and_is_not_in_the_stored_requests(rig):
-    ana, twin_id = rig.actor(), rig.twin()
+    ana, twin_id = rig.actor(), rig.twin(flow=1)
     rig.run(rig.signer.submit(ana, setting(twin_id, "price", "secret-one", readers=[])))
     changes = [operations.set_property("price", "secret-two"), operations.set_property("flow", 2)]
     draft = rig.run(rig.signer.draft(ana, twins.update(twin_id, changes)))

@@ -307,7 +307,7 @@ def test_an_answer_shows_nothing_that_only_the_mirror_knows(rig, erp, caplog, mo
             assert answer(secret, value) == answer(plain, value) == answer("none", value)
             status, text = answer(secret, value, "")
             assert (status, "ACCESS_DENIED" in text) == (403, True)
-        erp.write(f"PATCH /twins/{secret}?dry_run=true", {"reported": {"o": {"a": 1}}})
+        erp.write(f"PATCH /twins/{secret}?dry_run=true&public=true", {"reported": {"o": {"a": 1}}})
     assert_private(rig, secret, "mute-1", caplog)
     rig.write(op.put_rule(secret, op.rule(revoke.subject, [Permission.WRITE], path="reported")))
     for value in (1, None):
