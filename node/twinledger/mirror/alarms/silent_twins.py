@@ -168,7 +168,13 @@ def _lacks_own(view: View, twin_id: Sql, path: str, *, may_be_missing: bool) -> 
     is_whole_value = series.c.name == path.removeprefix(SERIES_PREFIX)
     recent = public.where(~silences.is_stale_row(view, series), or_(is_whole_value, has_value))
     private = [each for key in keys for each in bindings.of_key(view, key)]
-    recent_ids = [each.twin_id for each in silences.recent_among(view, private) if each.key == path]
+    fields = (each for each in sources if each.field) if private else ()
+    with_field = {it for each in fields for it in typed_lookups.private_items(view, each)}
+    recent_ids = [
+        each.twin_id
+        for each in silences.recent_among(view, private)
+        if each.key == path or each.twin_id in with_field
+    ]
     lacks = and_(readable, ~recent.exists(), twin_id.not_in(listed_ids(view, recent_ids)))
     if not may_be_missing:
         return lacks

@@ -213,6 +213,13 @@ def test_a_field_is_missing_stale_or_recent_with_its_series(public, silent):
     assert (condition(public).calm, silent()) == (Calm.CLEAR, [])
 
 
+def test_a_recent_field_of_a_private_series_makes_no_suspect(private, monkeypatch):
+    private.adopt("when telemetry.heat.core > 8 then raise warm")
+    private.send([(NOW, {"core": 4.0})])
+    monkeypatch.setattr(silent_twins, "_IN_VAIN_MAX", 0)
+    assert ask(private, silent_twins.outlook).is_whole
+
+
 def test_a_rule_without_its_limit_or_its_probe_is_not_called_clear(public, silent):
     public.adopt("when related(probe).telemetry.heat > reported.limit then raise warm")
     public.run(op.create_twin("p1"), op.relate("box", "probe", "p1"))
