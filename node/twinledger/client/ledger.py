@@ -535,6 +535,7 @@ class Ledger:
         prefix: TwinPrefix = "",
         samples: bool | None = None,
         private: bool | None = None,
+        partial: bool = False,
         history: bool = False,
         force: bool = False,
         progress: ExportProgress | None = None,
@@ -552,12 +553,13 @@ class Ledger:
             samples: Whether to add all samples. By default an archive has them, and tables do not.
             private: Whether to add, in clear, the private values, files and samples that this
                 identity may read and the format holds. If there are any, it must be given.
+            partial: Whether to go on although no holder sends a segment of a private series.
             history: Whether to add all updates, which only an archive holds.
             force: Whether to replace an existing file.
             progress: Called in the event loop with a stage, the number done, and the total or 0.
 
         Raises:
-            LedgerError: EXPORT_FAILED; BAD_REQUEST if the format is unclear.
+            LedgerError: EXPORT_FAILED, ANSWER_INCOMPLETE; BAD_REQUEST if the format is unclear.
         """
         from twinledger.client.exporting.exports import export  # noqa: PLC0415 - slow to load
 
@@ -570,6 +572,7 @@ class Ledger:
             prefix=prefix,
             samples=samples,
             private=private,
+            partial=partial,
             history=history,
             force=force,
             progress=progress,

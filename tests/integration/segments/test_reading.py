@@ -282,6 +282,15 @@ def test_a_bad_segment_is_a_gap_with_its_author(ward, ledger, reader, fault, kin
         assert reader.twins.samples(*ward.pulse).values == [10, 20]
 
 
+def test_an_export_that_would_lack_a_segment_must_be_asked_for_as_partial(ward, tmp_path):
+    ward.write(10)
+    ward.client.submit(ward.segment(20)[0])
+    options = {"prefix": ward.twins[0], "private": True}
+    with pytest.raises(LedgerError, match="ANSWER_INCOMPLETE"):
+        ward.client.export(tmp_path / "a.zip", **options)
+    assert ward.client.export(tmp_path / "a.zip", partial=True, **options).samples == 1
+
+
 def test_a_false_seal_is_not_used_by_the_member_that_disputes_it(ward, reader):
     ward.write(10)
     ward.seal(90)

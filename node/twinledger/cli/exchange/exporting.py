@@ -52,6 +52,9 @@ twinledger export events.json --format epcis
     help="Write the private values, files and samples that you may read, in clear; or leave them"
     " out. If there are any, you must choose.",
 )
+@click.option(
+    "--partial", is_flag=True, help="Go on although no holder sends a segment of a private series."
+)
 @click.option("--history", is_flag=True, help="Add who changed what and when, to an archive.")
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
 @connection_options

@@ -56,6 +56,7 @@ async def export(
     history: bool = False,
     samples: bool | None = None,
     private: bool | None = None,
+    partial: bool = False,
     force: bool = False,
     progress: ExportProgress | None = None,
 ) -> Export:
@@ -76,7 +77,7 @@ async def export(
     with destination.writer(source) as writer:
         if isinstance(writer, Writer):
             with open_spool(writer.path.parent) as spool:
-                work = _Work(session, reads, writer, spool, progress)
+                work = _Work(session, reads, writer, spool, progress, is_partial=partial)
                 await work.write_graph(Snapshot(reads, past, header.height), has_samples=samples)
                 await work.write_private_content(private)
                 if private is None:  # it writes nothing, so a refusal need not wait for the samples
@@ -111,6 +112,7 @@ class _Work:
     writer: Writer
     spool: Spool
     progress: ExportProgress | None
+    is_partial: bool
     sample_count: int = 0
     update_count: int = 0
     private_count: int = 0
@@ -269,7 +271,9 @@ class _Work:
         elif self.private_count:
             for entry in self.spool:
                 self._report("Reading private series", done, self.private_count)
-                await write_private_samples(calls, entry, writer, may_write=may_write)
+                await write_private_samples(
+                    calls, entry, writer, may_write=may_write, is_partial=self.is_partial
+                )
                 done += len(entry.private_records)
             writer.left_out[Omission.SERIES_READERS] = done if writer.has_private_samples else 0
 

@@ -16,7 +16,7 @@ from twinledger.exchange.writers.writer import HourOfSamples, Writer
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.checking.several_series import SERIES_MAX, SeveralSeries
-from twinledger.proofs.series.gaps import GapKind
+from twinledger.proofs.series.gaps import GapKind, refuse_missing
 from twinledger.twins.private.bindings import PrivateSeries
 
 _OMISSIONS: Final = {
@@ -27,11 +27,12 @@ _OMISSIONS: Final = {
 
 
 async def write_private_samples(
-    calls: HolderCalls, entry: SpooledTwin, writer: Writer, *, may_write: bool
+    calls: HolderCalls, entry: SpooledTwin, writer: Writer, *, may_write: bool, is_partial: bool
 ) -> None:
     """Reads at the export's height for as long as nodes keep it, and then at the newest.
 
-    Without `may_write`, the first sample raises `undecided`.
+    Without `may_write`, the first sample raises `undecided`. Unless the export `is_partial`, a
+    missing segment raises ANSWER_INCOMPLETE.
     """
     records, omissions = sorted(entry.private, key=lambda each: each.number), set[Omission]()
     to_us = end_of(writer.source)
@@ -53,6 +54,8 @@ async def write_private_samples(
                     raise
                 pages.height = None
                 omissions.add(Omission.LATER_SAMPLES)
+        if not is_partial:
+            refuse_missing(pages.gaps, entry.twin.id)
         omissions.update(_OMISSIONS.get(it.kind, Omission.FAULTY_SAMPLES) for it in pages.gaps)
     writer.left_out.update(omissions)
 
