@@ -115,7 +115,7 @@ def backup(
     """
     from twinledger.maintenance.backup import write_backup
     from twinledger.maintenance.backup_folder import BackupFolder
-    from twinledger.maintenance.content_backup import PRIVATE, node_has_content
+    from twinledger.maintenance.content_backup import PRIVATE, has_content, node_has_content
     from twinledger.maintenance.live_backup import back_up_running
 
     if len(paths) != (1 if name else 2):
@@ -131,7 +131,8 @@ def backup(
         if source:
             _require_same_node(source.settings.node.id, local.node.id if local else name)
         # Settings whose folders are empty may be another node's, or their disk not mounted.
-        refuse_holder = not no_content and not (source and node_has_content(source.settings))
+        finds_content = source and (node_has_content(source.settings) or has_content(out))
+        refuse_holder = not (no_content or finds_content)
         if name is None:
             height = write_backup(paths[0], out, refuse_holder=refuse_holder)
         else:

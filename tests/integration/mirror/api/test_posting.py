@@ -9,6 +9,7 @@ from twinledger.client import allow_implausible
 from twinledger.client import operations as op
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.ledger.json_form import to_json
+from twinledger.ledger.roles import Role
 from twinledger.rule_text import parse_rule
 from twinledger.v1.operation_pb2 import MigrateTwin
 from twinledger.v1.transaction_pb2 import SignedTransaction
@@ -88,7 +89,7 @@ def test_without_waiting_the_answer_says_only_that_the_node_has_it(rig: Rig):
 
 
 def test_the_detail_of_a_rejection_is_only_for_its_author_and_those_who_read_everything(rig: Rig):
-    author, other = rig.admit("s-author"), rig.admit("s-other")
+    author, other = rig.admit("s-author", Role.OPERATOR), rig.admit("s-other")
     rig.write(op.create_twin("s-telltale"))
     signed = rig.ledger.sign(op.create_twin("s-telltale"), authors=[rig.identities[author]])
     answers = {name: post(rig, signed.raw, name) for name in (author, None, other)}
