@@ -17,7 +17,7 @@ def test_create_sends_values_as_they_are_meant(talk: Run, node: FakeNode) -> Non
     done = talk(
         *("twin", "create", "pump-7", *values, 'at={"$time_us": 5}', "text=a=b"),
         *("--model", "Pump", "--desired", "flow=15.0"),
-        *("--observed-at", "1970-01-01T00:00:01Z"),
+        *("--observed-at", "2001-09-09T01:46:40Z"),
     )
     assert done.exit_code == 0, done.stderr
     reported: dict[str, Value] = {
@@ -31,7 +31,7 @@ def test_create_sends_values_as_they_are_meant(talk: Run, node: FakeNode) -> Non
         "text": "a=b",
     }
     expected = operations.create_twin(
-        "pump-7", set=reported, desired={"flow": 15.0}, model="Pump", observed_at=1_000_000
+        "pump-7", set=reported, desired={"flow": 15.0}, model="Pump", observed_at=10**15
     )
     assert sent(node) == expected
 

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 import click
 
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
@@ -37,6 +38,7 @@ from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.inputs.durations import keep_days
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path
 from twinledger.ledger.limits import DAY_US
 from twinledger.proofs.wording.phrases import plural, time_text
@@ -216,9 +218,10 @@ async def _apply(
             write = await _checked_write(ledger, twin_id, series, plan.samples)
             receipt = (await write.send())[-1]
     except BaseException:
-        print_sentence(
-            f"The series may lack the samples that were to stay. They are in {copy}: give that to"
-            " `twinledger twin record` with --csv, which records the missing ones. Then delete it.",
+        command = next_command(Step.RECORD_COPY, twin=twin_id, series=series, file=copy)
+        click.echo(
+            f"The series may lack the samples that were to stay. They are in {copy}. Record the"
+            f" missing ones, and then delete that file: `{command}`",
             err=True,
         )
         raise

@@ -52,6 +52,7 @@ class Step(Enum):
     LIST_FILES = "twin files TWIN --profile PROFILE"
     SHARE_CONTENT = "twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE"
     BEGIN_SERIES_AGAIN = "twin share TWIN CONTENT_NAME SUBJECT --make-private --profile PROFILE"
+    RECORD_COPY = "twin record TWIN SERIES --csv FILE --profile PROFILE"
     UNSHARE_CONTENT = "twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE"
     ERASE_CONTENT = "twin erase TWIN CONTENT_NAME --profile PROFILE"
     CONTENT_STATUS = "content status TWIN CONTENT_NAME --profile PROFILE"

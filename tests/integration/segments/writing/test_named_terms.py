@@ -7,9 +7,11 @@ import pytest
 
 from tests.integration.segments.writing.looking import BOTH, INSURER, readers, refused, values
 from tests.support.cli.commands import invoke
+from tests.support.cli.user import User
 from twinledger.client import Code, LedgerError, Permission, Samples
 from twinledger.client import operations as op
 from twinledger.client.internal.writing import Privacy, PrivateWrite, writer_of
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import DAY_US
 
 
@@ -171,5 +173,6 @@ def test_an_interrupted_shortening_is_completed_from_its_copy(
         patch.setattr(PrivateWrite, "send", fail)
         stopped = run("twin", "shorten", aged, "pulse", "--keep", "30d", "--copy", copy, "--yes")
     assert (str(copy) in stopped.output, copy.stat().st_mode & 0o777) == (True, 0o600)
-    run("twin", "record", aged, "pulse", "--csv", copy)
+    User().follow(Step.RECORD_COPY, stopped.output)
+    clinic.linearize()
     assert values(clinic, aged) == [60]

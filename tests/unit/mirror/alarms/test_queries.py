@@ -114,12 +114,13 @@ def test_a_mistyped_filter_is_refused_or_gets_a_warning(mirrored):
     for code, where in (
         (Code.TWIN_NOT_FOUND, {"twin_id": "c"}),
         (Code.UNKNOWN_RULE, {"rule": "a/b"}),
+        (Code.BAD_FILTER, {"owner": "hto"}),
+        (Code.BAD_FILTER, {"model": "hto"}),
     ):
         with refused(code):
             listed(mirrored.database, **where)
-    for where in ({"name": "hto"}, {"owner": "hto"}, {"model": "hto"}):
-        warnings = ask(mirrored.database, ADMIN, queries.page, AlarmFilter.of(**where)).warnings
-        assert ("hto" in warnings[0], warnings[1:]) == (True, (UNDER_WAY,))  # no keeper runs
+    warnings = ask(mirrored.database, ADMIN, queries.page, AlarmFilter.of(name="hto")).warnings
+    assert ("hto" in warnings[0], warnings[1:]) == (True, (UNDER_WAY,))  # no keeper runs
 
 
 @pytest.mark.slow
