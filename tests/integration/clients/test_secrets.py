@@ -38,6 +38,7 @@ from twinledger.client import (
     connect,
 )
 from twinledger.client import operations as op
+from twinledger.client.delivery.ending import PROGRAM
 from twinledger.connectors import Kind, Outbox, Reading, read_rejections
 from twinledger.portal.signing.actions import twins as actions
 from twinledger.v1.ledger_service_pb2 import GetBlockRequest
@@ -269,8 +270,11 @@ async def through_mirrors_signer(ledger: Ledger, write: Write) -> None:
     "writer", [through_twins, through_batcher, through_simulation, through_mirrors_signer]
 )
 def test_no_secret_gets_out_of_a_writer_in_python(
-    scene: Scene, writer: Callable[[Ledger, Write], Awaitable[None]]
+    scene: Scene, writer: Callable[[Ledger, Write], Awaitable[None]], monkeypatch
 ):
+    # The samples of a cancelled batcher would make the test run itself fail at its exit.
+    monkeypatch.setattr(PROGRAM, "batchers", set())
+
     async def code_of(ledger: Ledger, write: Write) -> str:
         try:
             await writer(ledger, write)

@@ -35,7 +35,7 @@ from tests.support.proofs.repairs import repair_files, repairs
 from tests.support.proofs.stories import story
 from tests.unit.fuzzing import samples
 from tests.unit.fuzzing.attempts import Attempt, outcome_of
-from twinledger.client import operations
+from twinledger.client import allow_implausible, operations
 from twinledger.client.importing.staging import Staging
 from twinledger.connectors.mapping.payloads import numbered_entries
 from twinledger.connectors.mqtt import payloads
@@ -318,13 +318,15 @@ def test_an_archived_sample_beyond_the_calendar_is_refused_alone(time: str, tmp_
     first = b"1970-01-01T00:00:00.000001Z"
     members["samples.csv"] = members["samples.csv"].replace(first, time.encode())
     (file := tmp_path / "a.zip").write_bytes(zipped(members))
-    staging = stage(file, TableMapping())
+    with allow_implausible():
+        staging = stage(file, TableMapping())
     assert (staging.sample_count, len([*staging.spool.refusals()])) == (2, 1)
 
 
-def test_a_date_of_early_1970_is_taken_but_seconds_are_no_microseconds(tmp_path: Path):
+def test_a_date_of_early_1970_can_be_allowed_but_seconds_are_no_microseconds(tmp_path: Path):
     (file := tmp_path / "a.csv").write_text("t,x\n1970-01-21T08:00Z,1\n1773520200,2\n")
-    staging = stage(file, TableMapping(twin="a", time_format="us"))
+    with allow_implausible():
+        staging = stage(file, TableMapping(twin="a", time_format="us"))
     assert (staging.sample_count, len([*staging.spool.refusals()])) == (1, 1)
 
 
