@@ -610,7 +610,7 @@ def test_a_misspelt_series_is_an_error_and_an_empty_period_is_not(ledger, twin):
         assert count("soh") == 0
         with pytest.raises(LedgerError, match=f"{twin} has no series sho; it has soh") as refusal:
             count("sho")
-        assert refusal.value.code is Code.NO_SUCH_SERIES
+        assert refusal.value.code is Code.SERIES_NOT_FOUND
 
 
 def test_a_series_of_the_model_is_empty_until_its_first_sample(ledger, twin):
@@ -619,5 +619,5 @@ def test_a_series_of_the_model_is_empty_until_its_first_sample(ledger, twin):
     ledger.models.add(interface | {"@id": "dtmi:utility:Unread;1"})
     ledger.twins.create(twin, model="dtmi:utility:Unread;1")
     assert not ledger.twins.samples(twin, "soh")
-    with pytest.raises(LedgerError, match="NO_SUCH_SERIES"):
+    with pytest.raises(LedgerError, match="SERIES_NOT_FOUND"):
         ledger.twins.samples(twin, "sho")

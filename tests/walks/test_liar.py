@@ -15,6 +15,7 @@ from twinledger.client import Code, Identity, LedgerError, OutcomeUnknown, Wait
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import NotAccepted
 from twinledger.client.connection.nodes import Nodes
+from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.client.sending.sender import Sender
 from twinledger.consensus import Index, Message, NodeId, Raft
@@ -261,7 +262,8 @@ def test_an_admin_keeps_its_new_key_however_many_honest_nodes_it_reaches(
 
         async def to_fewer_nodes(sender: Sender, *args: Any, **kwargs: Any) -> Any:
             with monkeypatch.context() as patched:
-                patched.setattr(Nodes, "first", lambda nodes, but: first(nodes, {*but, *cut_off}))
+                patched.setattr(Nodes, "first", lambda it, but=(): first(it, {*but, *cut_off}))
+                patched.setattr(Session, "trusts", lambda *_: True)  # so it begins with the liar
                 return await submit(sender, *args, **kwargs)
 
         monkeypatch.setattr(Sender, "submit", to_fewer_nodes)
@@ -283,6 +285,7 @@ def test_a_vote_that_removes_the_voters_member_is_not_reported_as_refused(monkey
         govern(world, one, one, "propose", "remove", leaving.member)
         govern(world, two, two, "vote", 1, "--approve")
         order_and_refuse(monkeypatch, liar, Code.POOL_FULL)
+        monkeypatch.setattr(Session, "trusts", lambda *_: True)  # so it begins with the liar
         with pytest.raises(AssertionError, match='"code": "OUTCOME_UNKNOWN"'):
             govern(world, leaving, liar, "vote", 1, "--approve")
 

@@ -261,9 +261,9 @@ class TwinSeries:
         `partial`, a segment that no holder sends is such a gap, and not an error.
 
         Raises:
-            LedgerError: TWIN_NOT_FOUND, NO_SUCH_SERIES, ACCESS_DENIED, ANSWER_INCOMPLETE; PRUNED if
-                no node has their blocks any more; SERIES_IS_PRIVATE or SERIES_ERASED if nothing of
-                the range can be read.
+            LedgerError: TWIN_NOT_FOUND, SERIES_NOT_FOUND, ACCESS_DENIED, ANSWER_INCOMPLETE; PRUNED
+                if no node has their blocks any more; SERIES_IS_PRIVATE or SERIES_ERASED if nothing
+                of the range can be read.
         """
         return await self._series(twin_id, series, partial).samples(start, end)
 

@@ -21,7 +21,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.testing import TestLedger
 
 PATIENCE_S = float(os.environ.get("TWINLEDGER_WALK_PATIENCE_S", WITHIN_S))
-_REFUSALS = ("SERIES_IS_PRIVATE", "SERIES_ERASED", "NO_SUCH_SERIES")
+_REFUSALS = ("SERIES_IS_PRIVATE", "SERIES_ERASED", "SERIES_NOT_FOUND")
 _MEAN = re.compile(rb'"mean": ?[0-9.]+')
 """That of some values can equal another. That of a single one comes with its minimum."""
 _PASSING = ("MIRROR_NOT_READY", "CONNECTION_LOST")
@@ -306,7 +306,7 @@ def _samples_at(client, twin_id, name):
     try:
         samples = client.twins.samples(twin_id, name)
     except LedgerError as error:
-        if error.code not in (Code.SERIES_IS_PRIVATE, Code.NO_SUCH_SERIES):
+        if error.code not in (Code.SERIES_IS_PRIVATE, Code.SERIES_NOT_FOUND):
             raise
         return []
     return sorted(zip(samples.times_us, samples.values, strict=True))

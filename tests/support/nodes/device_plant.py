@@ -49,7 +49,7 @@ class Plant:
 async def values(ledger: Ledger, twin: str, series: str = "flow") -> list[object]:
     """Returns a series' values in the order of their recording."""
     await ledger.linearize()
-    with suppress_codes(Code.NO_SUCH_SERIES):  # the series need not exist yet
+    with suppress_codes(Code.SERIES_NOT_FOUND):  # the series need not exist yet
         return [*(await ledger.twins.samples(twin, series)).values]
     return []
 

@@ -56,7 +56,7 @@ async def recorded_before(
             return samples, former_samples(await ledger.twins.corrections(*query, partial=True))
     except LedgerError as error:
         # Recording says whether an erased series takes samples again.
-        if error.code in (Code.NO_SUCH_SERIES, Code.SERIES_ERASED):
+        if error.code in (Code.SERIES_NOT_FOUND, Code.SERIES_ERASED):
             return Samples(), FormerSamples()
         if error.code is Code.PRUNED:
             error.detail += ". Nothing was sent. With --force, every line counts as new"

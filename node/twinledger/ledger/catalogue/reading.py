@@ -49,7 +49,7 @@ READING: dict[Code, Entry] = {
         " a node that has all blocks.",
         MISSING,
     ),
-    Code.NO_SUCH_SERIES: Entry(
+    Code.SERIES_NOT_FOUND: Entry(
         "No series has that name",
         "Check the name. A series exists once it has had a sample, or if its twin's model has it.",
         MISSING,

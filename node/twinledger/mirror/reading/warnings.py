@@ -17,6 +17,7 @@ from twinledger.ledger.untrusted import excerpt, first_few, printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
 from twinledger.mirror.reading import operand_checks
+from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.facets import MODELS_EXAMINED, twins_by_model
 from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import (
@@ -62,13 +63,13 @@ def of_filter(
         within: If not None, the filter chose among these twins only.
 
     Raises:
-        LedgerError: BAD_FILTER, NO_SUCH_SERIES or UNIT_MISMATCH.
+        LedgerError: BAD_FILTER, SERIES_NOT_FOUND or UNIT_MISMATCH.
     """
     scope = _scope(view, where)
     notes = [*_of_filter(view, where, is_empty=is_empty, within=within)]
     for path in paths:
         if unknown := _unknown(scope, path):
-            raise LedgerError(Code.NO_SUCH_SERIES, unknown)
+            raise LedgerError(Code.SERIES_NOT_FOUND, unknown)
         notes += _of_private(scope, path)
         table = alias(schema.typed_values, "warnings")
         inside = [each.rows(table) for each in typed_lookups.stored(view, path) if each.field]
@@ -179,7 +180,9 @@ def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Itera
         return
     used, registered = dict(twins_by_model(view)), model_scope.parents(view)
     left_out = others if view.is_past else others & used.keys()
-    if not (others or name.startswith(LABEL_PREFIX)) and listed.isdisjoint([*used, *registered]):
+    is_meant = others or name.startswith(LABEL_PREFIX) or not listed.isdisjoint(registered)
+    present = view.at(view.newest_height)
+    if not (is_meant or Selection.of(present, Filter(model=name)).count(1)):
         detail = f"there is no model {excerpt(name)}, and no twin that you may see has that label"
         advice = f"Check the name. If you mean the label, write {LABEL_PREFIX} before it."
         raise LedgerError(Code.BAD_FILTER, detail, next_step=advice)
@@ -199,15 +202,26 @@ def _require_meant(scope: Selection, path: str) -> None:
 
 def _unknown(scope: Selection, path: str) -> str:
     """Says so if neither models nor visible twins have a path, in public or in private."""
+    view, of_models = scope.view, replace(scope, where=EVERY_TWIN)
+    present = Moment.of(view.at(view.newest_height))
     if (
-        declarations.of_path(scope.view, path, scope.models)
-        or _is_held(replace(scope, where=EVERY_TWIN), path)
+        declarations.of_path(view, path, scope.models)
+        or _is_held(of_models, path)
+        or (view.is_past and _is_held(replace(of_models, moment=present), path))
+        or _was_corrected(of_models, path)
         or any(_of_private(scope, path))
     ):
         return ""
     if scope.models is None:
         return f"no model and no twin that you may see has {path}"
     return f"neither this model nor a twin of it that you may see has {path}"
+
+
+def _was_corrected(scope: Selection, path: str) -> bool:
+    """A series leaves its twin when its last sample is withdrawn, but its corrections stay."""
+    row = alias(schema.corrections, "warnings").c
+    key = SERIES_PREFIX + row.series
+    return _has_row(scope, row.twin_id, key, key.in_(keys_of(path)))
 
 
 def _of_private(scope: Selection, path: str) -> Iterator[str]:

@@ -143,9 +143,9 @@ def test_an_answer_that_lacks_a_segment_must_be_asked_for_as_partial(rig: Rig, m
 
 def test_a_series_that_no_twin_has_is_an_error_on_every_route(rig: Rig):
     for path in ("/twins/ann/samples/puls", "/twins/ann/totals/puls", "/ranking/puls"):
-        assert rig.refusal(path, "nurse", **DAY) == (404, "NO_SUCH_SERIES")
-    assert rig.refusal("/twins/ann/totals/puls", proof="true", **DAY)[1] == "NO_SUCH_SERIES"
-    assert rig.refusal("/corrections", twin="ann", series="puls")[1] == "NO_SUCH_SERIES"
+        assert rig.refusal(path, "nurse", **DAY) == (404, "SERIES_NOT_FOUND")
+    assert rig.refusal("/twins/ann/totals/puls", proof="true", **DAY)[1] == "SERIES_NOT_FOUND"
+    assert rig.refusal("/corrections", twin="ann", series="puls")[1] == "SERIES_NOT_FOUND"
     assert rig.refusal("/twins", **{"puls.gt": "5"})[1] == "BAD_FILTER"
 
 

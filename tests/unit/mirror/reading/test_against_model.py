@@ -98,6 +98,7 @@ def test_pages_of_a_filtered_sorted_list_are_those_of_the_first_pages_height(
     monkeypatch.setattr(sorting, "FEW_TO_SORT", few)
     monkeypatch.setattr(sorting, "WALK", 1)
     monkeypatch.setattr(operand_checks, "of_condition", lambda *_, **__: ())  # refuses nothing
+    monkeypatch.setattr("twinledger.mirror.reading.warnings._require_meant", lambda *_: None)
     for choices, reader, height in cases(world, 13 + (few > 1)):
         text = " ".join(choices.sample(SEARCHES[:-7], 1) + choices.sample(SEARCHES[-7:], 1))
         where = parse_search(choices.choice([text, *text.split(), ""]))

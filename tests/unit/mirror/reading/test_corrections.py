@@ -318,7 +318,8 @@ def test_an_alarm_and_a_ranking_say_that_a_reading_was_withdrawn(request, kind):
         ledger.run(
             op.put_rule("pack", op.rule(f"identity:{GUEST}", [Permission.READ], path="file"))
         )
-        assert warnings(by=GUEST) == []
+        with refused(Code.SERIES_NOT_FOUND):
+            warnings(by=GUEST)
 
 
 @pytest.mark.parametrize("kind", _DATABASES)

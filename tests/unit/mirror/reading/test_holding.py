@@ -360,9 +360,8 @@ def test_a_former_custodian_learns_nothing_and_a_leg_without_readings_is_named(p
     (absent,) = rank(public, Holding.of("maker"), by=Statistic.MAX).unranked
     assert (absent.reason, absent.twins) == ("no_values", ("box",))
     public.hand(20)
-    with public.view("maker/driver") as view:
-        answer = held_ranking.rank(view, "heat", holding=BY_CUSTODIAN)
-    assert "box" not in repr(answer)
+    with public.view("maker/driver") as view, refused(Code.SERIES_NOT_FOUND):
+        held_ranking.rank(view, "heat", holding=BY_CUSTODIAN)
     monkeypatch.setattr(holding, "SHARES_MAX", 2)
     with refused(Code.BAD_REQUEST):
         rank(public, BY_CUSTODIAN)

@@ -1,6 +1,7 @@
 """Units, counters, booleans and backdated samples in buckets, rankings and plots."""
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 import pytest
@@ -20,6 +21,7 @@ from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Unconverted
 from twinledger.mirror.reading.filtering.filters import parse, parse_search
 from twinledger.mirror.reading.series import plots, ranking, samples, totals
+from twinledger.mirror.reading.series.known import require_known
 from twinledger.mirror.reading.view import View
 from twinledger.v1.operation_pb2 import MigrateTwin
 
@@ -204,11 +206,12 @@ def test_booleans_count_as_one_and_zero(view: View):
 
 
 def test_a_misspelt_series_and_one_of_texts_are_not_silently_empty(view: View):
-    assert "sho" in samples.page(view, "pack", "sho").warnings[0]
-    for series in ("sho", "mode"):
-        assert series in samples.chart(view, "pack", series).warnings[0]
-        assert series in totals.of_series(view, "pack", series, T0, START_US).warnings[0]
-        assert series in ranking.rank(view, series).warnings[0]
+    for ask in (partial(require_known, view, "pack"), partial(ranking.rank, view)):
+        with refused(Code.SERIES_NOT_FOUND):
+            ask("sho")
+    assert "mode" in samples.chart(view, "pack", "mode").warnings[0]
+    assert "mode" in totals.of_series(view, "pack", "mode", T0, START_US).warnings[0]
+    assert "mode" in ranking.rank(view, "mode").warnings[0]
     assert not samples.chart(view, "pack", "soh", to_us=T0).warnings
 
 

@@ -129,6 +129,13 @@ def random_twin(chance: random.Random) -> tuple[dict[str, Any], dict[str, Any]]:
     return written | plain, meant | plain | ({"site": {}} if written else {})
 
 
+def operand_text(operand) -> str:
+    """A stored text may lack a zone, and a filter's time of day may not."""
+    if operand not in TIMES:
+        return json.dumps(operand)
+    return f"{operand}Z" if operand.endswith(".000001") else operand
+
+
 def random_condition(chance: random.Random) -> tuple[str, str, list[Any]]:
     test = chance.choice([*ORDERINGS, "eq", "ne", "in", "contains", "exists"])
     if test == "exists":
@@ -175,7 +182,7 @@ def test_random_filters_and_orders_give_the_twins_of_plain_python(ledger, seed, 
     for _ in range(by_length(12, 25)):
         conditions = [random_condition(chance) for _ in range(chance.choice([0, 1, 1, 1, 1, 2]))]
         pairs = [
-            (f"{path}.{test}", ",".join(o if o in TIMES else json.dumps(o) for o in operands))
+            (f"{path}.{test}", ",".join(map(operand_text, operands)))
             for path, test, operands in conditions
         ]
         height, state = chance.choice([*states.items()])

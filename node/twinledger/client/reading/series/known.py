@@ -17,7 +17,7 @@ _NAMED_MAX: Final = 5
 
 
 async def require_series(session: Session, reads: Reads, twin_id: str, series: str) -> None:
-    """Raises NO_SUCH_SERIES unless a twin has or had a series, or its model defines it."""
+    """Raises SERIES_NOT_FOUND unless a twin has or had a series, or its model defines it."""
     twin = await reads.twin(twin_id, None)
     names = {each.name for each in twin.series} | {each.name for each in twin.private_series}
     if series in names or await _is_in_model(reads, twin.model, series):
@@ -32,7 +32,7 @@ async def require_series(session: Session, reads: Reads, twin_id: str, series: s
             detail += " that you may read"
         if len(names) > _NAMED_MAX and (near := get_close_matches(series, names, n=1)):
             detail += f"; the nearest name is {some(near)}"
-    raise LedgerError(Code.NO_SUCH_SERIES, detail)
+    raise LedgerError(Code.SERIES_NOT_FOUND, detail)
 
 
 async def _is_in_model(reads: Reads, model_id: str, series: str) -> bool:

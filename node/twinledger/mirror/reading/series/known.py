@@ -7,7 +7,7 @@ from twinledger.mirror.reading.view import View
 
 
 def require_known(view: View, twin_id: str, path: str) -> None:
-    """Raises NO_SUCH_SERIES unless a twin has or had a readable value at a path, or its model does.
+    """Raises SERIES_NOT_FOUND unless a twin has or had a value at a path, or its model has it.
 
     A hidden value is answered like one that does not exist.
     """
@@ -17,4 +17,4 @@ def require_known(view: View, twin_id: str, path: str) -> None:
     if not declarations.of_path(view, path, frozenset([twin.model])):
         unknown = f"{twin_id} has no values of {path} that this identity may read"
         detail = next(samples.in_objects(view, twin, path), unknown)
-        raise LedgerError(Code.NO_SUCH_SERIES, detail.removesuffix("."))
+        raise LedgerError(Code.SERIES_NOT_FOUND, detail.removesuffix("."))

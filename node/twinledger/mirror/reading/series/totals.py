@@ -97,7 +97,7 @@ def of_series(
 
 
 def require_series(view: View, twin_id: str, series: str) -> None:
-    """Raises ACCESS_DENIED or NO_SUCH_SERIES unless the reader can be given a series' totals."""
+    """Raises ACCESS_DENIED or SERIES_NOT_FOUND unless the reader can be given a series' totals."""
     _require_readable(view, twin_id, series)
     known.require_known(view, twin_id, SERIES_PREFIX + series)
 

@@ -209,7 +209,7 @@ export type Code =
   | "OUTSIDE_LEDGER"
   | "TWIN_NOT_YET_CREATED"
   | "HISTORY_INCOMPLETE"
-  | "NO_SUCH_SERIES"
+  | "SERIES_NOT_FOUND"
   | "ANSWER_INCOMPLETE"
   | "TILE_NOT_FOUND"
   | "SERVICE_NOT_FOUND"
@@ -624,7 +624,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   OUTSIDE_LEDGER: {"sentence": "The ledger has no state at that height or time", "nextStep": "Ask for one between its first block and now. A bare number is a block number (height)."},
   TWIN_NOT_YET_CREATED: {"sentence": "The twin did not exist yet", "nextStep": "Ask for a later height or time."},
   HISTORY_INCOMPLETE: {"sentence": "The twin cannot be rebuilt from its history", "nextStep": "Ask by block time for a height that the node keeps. If an update is withheld, ask as an admin or auditor, or take the node's word with --unverified. If a block is missing, ask a node that has all blocks."},
-  NO_SUCH_SERIES: {"sentence": "No series has that name", "nextStep": "Check the name. A series exists once it has had a sample, or if its twin's model has it."},
+  SERIES_NOT_FOUND: {"sentence": "No series has that name", "nextStep": "Check the name. A series exists once it has had a sample, or if its twin's model has it."},
   ANSWER_INCOMPLETE: {"sentence": "The answer would lack samples", "nextStep": "Ask again when they are there, or ask for another period. To get the rest as it is, add --partial (partial=True in Python, partial=true in REST)."},
   TILE_NOT_FOUND: {"sentence": "The ledger's public log has no file at that path", "nextStep": "Fetch its file `checkpoint` first: it says how large the log is, and so which files exist."},
   SERVICE_NOT_FOUND: {"sentence": "This node has no service of that name", "nextStep": "Ask with an empty name for the health of the whole node."},
