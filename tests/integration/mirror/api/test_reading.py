@@ -121,9 +121,9 @@ def test_every_route_answers_with_the_rights_of_the_login(rig: Rig):
     )
     assert rig.get("/status", guest)["identity"] == "utility/r-guest"
     assert ids(rig.get("/twins", guest, model="RSecret")) == ["r-secret"]
-    assert ids(rig.get("/twins", guest, shut=4711)) == []
+    assert ids(rig.get("/twins", guest, **{"reported/shut": 4711})) == []
     rig.write(op.create_twin("r-source"), op.relate("r-source", "feeds", "r-secret"))
-    for tested, reached in (("open.exists", ["r-secret"]), ("shut.exists", [])):
+    for tested, reached in (("open.exists", ["r-secret"]), ("reported/shut.exists", [])):
         graph = rig.get("/graph/downstream", guest, twin="r-source", **{tested: "true"})
         assert [twin["id"] for twin in graph["twins"]] == reached
     for path in (
