@@ -14,6 +14,7 @@ from twinledger.inputs.steps import Steps
 from twinledger.inputs.units import SAME, conversion
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.untrusted import excerpt, printable
 from twinledger.mirror.database.deriving.typed_values import Kind, fold, typed, typed_text
 from twinledger.mirror.reading.filtering import declarations
@@ -39,6 +40,8 @@ _KINDS: Final = {
 _DATE: Final = re.compile(r"[0-9]{4}(-[0-9]{2}){0,2}")
 _CALENDAR: Final = (("year", "1y"), ("month", "1mo"), ("day", "1d"))
 """The period that `2026`, `2026-03` or `2026-03-01` names, indexed by the number of hyphens."""
+_EAST_US_MAX: Final = 14 * HOUR_US
+_WEST_US_MAX: Final = 12 * HOUR_US
 
 
 def kinds_to_try(scope: Selection, path: str, *, is_empty: bool) -> list[Kind]:
@@ -70,8 +73,8 @@ def of_condition(
         yield from of_order(scope, path)
     elif condition.operator is not Operator.CONTAINS:
         yield from [*_of_enums(scope, condition)] or _of_alternatives(scope, condition)
-    if condition.operator not in (Operator.LT, Operator.GTE, Operator.CONTAINS):
-        yield from _of_dates(scope, condition)
+    if condition.operator is not Operator.CONTAINS:
+        _require_clear_dates(scope, condition)
     if is_empty and condition.operator in (Operator.EQ, Operator.IN):
         yield from _of_case(scope, condition, predicate)
 
@@ -190,26 +193,37 @@ def _whatever_operand(comparisons: Iterable[Comparison]) -> tuple[Comparison, ..
     return tuple(each._replace(operator=Operator.EXISTS, operands=()) for each in comparisons)
 
 
-def _of_dates(scope: Selection, condition: Condition) -> Iterator[str]:
-    """Yields a warning if a day, month or year was given, in which twins have later times."""
+def _require_clear_dates(scope: Selection, condition: Condition) -> None:
+    """Raises if the answer for a day, month or year depends on its zone, or on its later times.
+
+    So a date is compared with dates, and with times that are far from it.
+    """
     path = condition.path
-    for text in dict.fromkeys(e.value for e in condition.operands if isinstance(e.value, str)):
-        if _DATE.fullmatch(text) and (start_us := beginning_of(text)) is not None:
-            word, length = _CALENDAR[text.count("-")]
-            ends = zip(
-                (Operator.GT, Operator.LT), Steps.parse(length).around(start_us), strict=True
+    texts = (operand.value for operand in condition.operands if isinstance(operand.value, str))
+    for text in dict.fromkeys(texts):
+        if not _DATE.fullmatch(text) or (start_us := beginning_of(text)) is None:
+            continue
+        word, length = _CALENDAR[text.count("-")]
+        doubtful = [(start_us - _EAST_US_MAX, start_us), (start_us, start_us + _WEST_US_MAX)]
+        if condition.operator not in (Operator.LT, Operator.GTE):
+            end_us = Steps.parse(length).around(start_us)[1]
+            doubtful += [(start_us, end_us), (end_us, end_us + _WEST_US_MAX)]
+        if any(_has_time_between(scope, path, *span) for span in doubtful):
+            example = Timestamp(start_us).isoformat()
+            detail = (
+                f"{text} has no time of day and no zone, and {path} has times in or near that"
+                f" {word}: write a time like {example}, or with an offset such as +01:00. For a"
+                f" whole {word}, use gte with its beginning and lt with its end"
             )
-            within = (
-                Predicate(path, (Comparison(Kind.TIME, operator, (typed(Timestamp(us)),)),))
-                for operator, us in ends
-            )
-            if scope.having(*within).count(1):
-                day = "" if word == "day" else " of its first day"
-                yield (
-                    f"{text} means 00:00 UTC{day}, and {path} has later times of that {word}. For"
-                    f" whole {word}s, use gte with the first and lt with the one after the last."
-                )
-                return
+            raise LedgerError(Code.BAD_FILTER, detail)
+
+
+def _has_time_between(scope: Selection, path: str, after_us: int, before_us: int) -> bool:
+    limits = (
+        Predicate(path, (Comparison(Kind.TIME, operator, (typed(Timestamp(limit_us)),)),))
+        for operator, limit_us in ((Operator.GT, after_us), (Operator.LT, before_us))
+    )
+    return bool(scope.having(*limits).count(1))
 
 
 def _of_case(scope: Selection, condition: Condition, predicate: Predicate) -> Iterator[str]:
