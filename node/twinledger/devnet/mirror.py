@@ -91,8 +91,6 @@ class MirrorProcess:
         arguments += ["--dir", str(self.folder), "--listen", self._address(), "--sign"]
         if self.member:
             arguments += ["--as", f"{self.member}/admin"]
-        if is_wanted_open():
-            arguments.append("--open")
         start_detached(arguments, self.log, cwd=self.folder)
 
     def wait(self, seconds: float, *, caught_up: bool = False) -> str:

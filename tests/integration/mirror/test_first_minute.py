@@ -21,6 +21,7 @@ import pytest
 from tests.support.cli.user import WITHIN_S, User
 from tests.support.mirror.screenshot import photograph
 from twinledger.devnet.control import running_devnets, take_down
+from twinledger.devnet.creation import create
 from twinledger.devnet.mirror import MirrorProcess
 from twinledger.ledger.catalogue.steps import Step
 
@@ -113,6 +114,31 @@ def test_a_devnets_mirror_is_open_only_while_the_variable_says_so(tmp_path: Path
         assert fetched(f"{url}/api/v1/members")[0] == 401
     finally:
         take_down(folder)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("named", "status"), [("own", 200), ("other", 401), ("", 401)])
+def test_the_variable_opens_a_mirror_with_a_profile_only_for_the_named_devnet(
+    tmp_path: Path, named: str, status: int
+) -> None:
+    for name in ("own", "other"):
+        create(tmp_path / name, 1)
+    profile, key = tmp_path / "admin.toml", tmp_path / "own/keys/utility.admin.key"
+    profile.write_text(f'key = "{key}"\n' + (tmp_path / "own/profile.toml").read_text())
+    variables = {"TWINLEDGER_DEVNET_OPEN": "1", "TWINLEDGER_DEVNET": named}
+    options = "--profile", profile, "--listen", "127.0.0.1:0"
+    with subprocess.Popen(
+        [sys.executable, "-m", "twinledger.cli", "mirror", "run", *options],
+        env={name: text for name, text in os.environ.items() if "PYTEST" not in name} | variables,
+        cwd=tmp_path,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as process:
+        try:
+            url = process.stdout.readline().split()[-1].rstrip("/")
+            assert fetched(f"{url}/metrics")[0] == status
+        finally:
+            process.terminate()
 
 
 @pytest.mark.full

@@ -21,6 +21,9 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, rare_option
+from twinledger.cli.shell.profiles import DEVNET_VARIABLE, from_environment
+from twinledger.devnet.layout import Layout
+from twinledger.devnet.mirror import is_wanted_open
 from twinledger.files import platform
 from twinledger.files.extras import production_refused
 from twinledger.files.user_files import errors_naming
@@ -201,6 +204,8 @@ def run(
     signing = _keys(connection, files, keys, allow_admin_key) if sign else None
     if signing and not signing.is_trial:
         settings = replace(settings, require_login=True)
+    if settings.is_local and _follows_open_devnet(connection):
+        settings = replace(settings, is_open=True)
     if connection.target.devnet and settings.is_local:
         settings = replace(settings, owner_token=owner.token_in(files.folder))
     if sign:  # imports keep notes, and a service or a container has no home to write to
@@ -219,6 +224,19 @@ def run(
     if series_quota_mib is not None:
         run_mirror = partial(run_mirror, series_quota_bytes=series_quota_mib << 20)
     asyncio.run(run_mirror(*arguments, sends_triggers=not no_triggers, keys=signing))
+
+
+def _follows_open_devnet(connection: Connection) -> bool:
+    """Returns whether the user wants a devnet's mirrors open, and this ledger is that devnet.
+
+    So the variable, left in a shell, opens no mirror of a real ledger.
+    """
+    if not is_wanted_open():
+        return False
+    if connection.target.devnet:
+        return True
+    folder = from_environment(DEVNET_VARIABLE)
+    return folder is not None and Layout.load(folder).chain_id == connection.target.trusted.chain_id
 
 
 def _keys(
