@@ -172,7 +172,7 @@ def test_a_released_mirror_follows_until_a_series_is_private(release, tmp_path: 
 CARRIED = ("box", "door", "crate")
 CONTRACT = """rule cold for twin "bound" ends only with maker, polar
 protects readings, results, alarms writes without a grant
-when t > 8 then raise excursion(t) set quality = "bad"
+when telemetry.t > 8 then raise excursion(telemetry.t) set quality = "bad"
 """
 
 
@@ -267,6 +267,7 @@ def test_a_released_client_sells_a_twin_that_a_carrier_has(carried: Site):
 def test_a_released_mirror_stops_at_a_rule_for_the_custodian(release, tmp_path: Path):
     with TestLedger(["utility"], protocol=3) as net, program(release, tmp_path) as old:
         net.admit("utility/mirror", Role.AUDITOR)
+        net.client().twins.create("crate", model="crate")
         net.client().submit(op.put_fleet_rule("crate", op.rule("custodian", [Permission.READ])))
         options = f"--dir M --profile {net.profile_file('utility/mirror')}"
         with old.mirror(options):
