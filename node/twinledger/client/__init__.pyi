@@ -92,6 +92,7 @@ from twinledger.client.records.rules import RuleFirings as RuleFirings
 from twinledger.client.records.rules import RuleRecord as RuleRecord
 from twinledger.client.records.rules import TriggeredRule as TriggeredRule
 from twinledger.client.records.rules import TwinRule as TwinRule
+from twinledger.client.records.shortenings import Shortening as Shortening
 from twinledger.client.records.simulations import Simulation as Simulation
 from twinledger.client.records.twins import ChangedProperty as ChangedProperty
 from twinledger.client.records.twins import LatestSample as LatestSample

@@ -271,7 +271,9 @@ class BindingWriteTerms(_message.Message):
     sold: _builtins.bool
     """Whether its twin was transferred."""
     erased: _builtins.int
-    """The height that erased it, or 0."""
+    """The height that erased it, or 0. Also 0 if that block reopened its period with a shorter
+    retention.
+    """
     reopened_us: _builtins.int
     """If it follows an erased binding: the time of the block that made it, if the node has that."""
     model: _builtins.str

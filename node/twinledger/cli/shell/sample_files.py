@@ -1,6 +1,5 @@
-"""Reads the samples of one series from a table, and writes them as CSV.
+"""Reads the samples of one series from a table. CSV needs no extra.
 
-What is written can be read again, with the same times, values and types. CSV needs no extra.
 A plain file, with a time, a comma and a value on each line, is the format of release 1.0.0. Its
 words stay texts, unless the reader of tables finds that they are booleans or numbers.
 """
@@ -18,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.cli.shell.series_questions import all_questions
-from twinledger.client import PropertyValue, Samples
+from twinledger.client import PropertyValue
 from twinledger.client.internal.writing import sample_of
 from twinledger.exchange.questions import questions_of
 from twinledger.exchange.records import (
@@ -40,7 +39,6 @@ from twinledger.exchange.tables.cells import (
     SHEET_ERROR,
     Kind,
     Unwrapped,
-    cell_text,
     kind_of,
     written,
 )
@@ -70,7 +68,6 @@ from twinledger.inputs.numbers import LOGGER, read_number
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import parse_time
 from twinledger.inputs.values import read_sample
-from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import short_path_name, short_twin_name
 from twinledger.ledger.untrusted import shortened
@@ -546,14 +543,3 @@ def _is_number(value: PropertyValue) -> bool:
 
 def _quoted(text: str) -> str:
     return ascii(shortened(text, 60, "..."))
-
-
-def sample_lines(samples: Samples) -> Iterator[str]:
-    """Yields a header and each sample as a line of ASCII."""
-    has_numbers = any(map(_is_number, samples.values))
-    yield "time,value"
-    for time_us, value in samples:
-        text = cell_text(value, has_numbers)
-        if '"' in text or "," in text:
-            text = '"' + text.replace('"', '""') + '"'
-        yield f"{Timestamp(time_us).isoformat()},{text}"

@@ -27,7 +27,7 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.cli.shell.rendering import duration_note
-from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source, sample_lines
+from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.corrections import correct_series, print_corrected
 from twinledger.cli.twins.file_comparison import compared, conflict_error, recorded_before
@@ -66,6 +66,7 @@ from twinledger.client.internal.writing import (
     refused_row,
 )
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.series_file import sample_lines
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import to_json
@@ -554,5 +555,5 @@ def print_samples(
     samples = connection.run(work)
     print_answer(
         {"twin": twin_id, "series": series, **samples.to_json(), **warnings_json([])},
-        "\n".join(sample_lines(samples)),
+        "\n".join(sample_lines(samples.times_us, samples.values)),
     )

@@ -80,6 +80,7 @@ from twinledger.client.records.differences import TwinDiff
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
+from twinledger.client.records.shortenings import Shortening
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.rules import AddedRule, RuleRegistry, RuleSource
@@ -1181,6 +1182,21 @@ class SyncContents:
                 timeout_seconds=timeout_seconds,
             )
         )
+
+    def shorten(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        keep: str | timedelta,
+        copy: str | Path,
+        *,
+        dry_run: bool = False,
+    ) -> Shortening:
+        """Shortens the retention of a private series, also for the samples that it has.
+
+        See `Contents.shorten`.
+        """
+        return self._thread.run(self._async.shorten(twin_id, series, keep, copy, dry_run=dry_run))
 
     def status(
         self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None

@@ -5,5 +5,5 @@ and others), the SDK returns that record. This folder defines only those that ad
 the height of a read. Nothing here calls a node.
 
 Read in this order: ``receipts``, ``twins``, ``differences``, ``simulations``, ``chain``,
-``access``, ``consortium``, ``evidence``, ``notebook``.
+``access``, ``consortium``, ``evidence``, ``shortenings``, ``notebook``.
 """

@@ -1,6 +1,7 @@
 """Tells a writer what ``segments.judge`` will ask of its samples, though it may not read them."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise, takewhile, zip_longest
 from typing import Final
@@ -139,7 +140,7 @@ class _Twin:
         terms = pb.SeriesWriteTerms(is_private=bool(record or self._default))
         if not (terms.is_private or self._asked.request.binds):
             return terms
-        bindings = record.bindings if record else ()
+        bindings = _without_shortenings(record.bindings) if record else ()
         if not (self._has_right(self._next, path) or self._writes_for_seller(bindings, path)):
             terms.next.to_us, terms.next.refusal = CALENDAR_END_US, Code.ACCESS_DENIED
             terms.gone_us.extend(self._gone_us(bindings))
@@ -244,6 +245,27 @@ class _Twin:
         except LedgerError as error:
             return error.code
         return ""
+
+
+def _without_shortenings(bindings: Sequence[SeriesBinding]) -> Sequence[SeriesBinding]:
+    """Returns the bindings as writers see them: closed, but not erased, by a shortening.
+
+    A shortening erases a series and reopens it with a shorter retention in one block. Its owner
+    wants the young samples, so an outbox must not destroy those that it has yet to deliver.
+    """
+    heights = {
+        erased.erased
+        for erased in bindings
+        if erased.erased
+        for new in bindings
+        if new.begun == erased.erased and _shortens(new, erased)
+    }
+    return [replace(old, erased=0) if old.erased in heights else old for old in bindings]
+
+
+def _shortens(new: SeriesBinding, old: SeriesBinding) -> bool:
+    is_shorter = new.keep_days > 0 and (old.keep_days == 0 or new.keep_days < old.keep_days)
+    return is_shorter and new.from_us <= old.from_us
 
 
 def is_committed(state: ChainReader, held: HeldSegments, request: pb.FindSegmentRequest) -> bool:

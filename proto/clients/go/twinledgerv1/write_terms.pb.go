@@ -462,7 +462,8 @@ type BindingWriteTerms struct {
 	Closed bool `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`
 	// Whether its twin was transferred.
 	Sold bool `protobuf:"varint,7,opt,name=sold,proto3" json:"sold,omitempty"`
-	// The height that erased it, or 0.
+	// The height that erased it, or 0. Also 0 if that block reopened its period with a shorter
+	// retention.
 	Erased uint64 `protobuf:"varint,8,opt,name=erased,proto3" json:"erased,omitempty"`
 	// If it follows an erased binding: the time of the block that made it, if the node has that.
 	ReopenedUs int64 `protobuf:"varint,9,opt,name=reopened_us,json=reopenedUs,proto3" json:"reopened_us,omitempty"`

@@ -7,11 +7,9 @@ import pytest
 
 from tests.integration.segments.writing.looking import BOTH, INSURER, readers, refused, values
 from tests.support.cli.commands import invoke
-from tests.support.cli.user import User
-from twinledger.client import Code, LedgerError, Permission, Samples
+from twinledger.client import Code, Permission, Samples
 from twinledger.client import operations as op
 from twinledger.client.internal.writing import Privacy, PrivateWrite, writer_of
-from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.limits import DAY_US
 
 
@@ -122,57 +120,3 @@ def test_an_import_of_too_many_series_makes_no_twin(clinic, tmp_path):
     with refused(Code.TOO_MANY_SERIES):
         clinic.imports.load(file, readers=INSURER)
     assert clinic.linearize() == height
-
-
-@pytest.fixture
-def aged(site, clinic, twin):
-    """A twin whose pulse is kept for ever, with an old and a young sample."""
-    samples = [(site.now - timedelta(100), 77), (site.now - timedelta(2), 60)]
-    clinic.twins.record(twin, {"pulse": samples}, readers=INSURER)
-    return twin
-
-
-def test_the_shown_retention_is_true_of_old_samples_until_the_owner_shortens_it(
-    site, clinic, aged, run, tmp_path
-):
-    shorten = "twin", "shorten", aged, "pulse", "--keep", "30d", "--copy", tmp_path / "copy.csv"
-    clinic.content.share(aged, "pulse", keep="30d")
-    assert "for 30 days; for ever before" in run("twin", "get", aged).output
-    assert "keeps 1 later sample" in run(*shorten, "--dry-run").output
-    assert "add --yes" in run(*shorten).output
-    assert values(clinic, aged) == [77, 60]
-    assert run(*shorten, "--yes").exit_code == 0
-    assert (values(site.client("insurer"), aged), [*tmp_path.iterdir()]) == ([60], [])
-    assert clinic.twins.get(aged).latest == {"pulse": 60}
-    assert "for 30 days\n" in run("twin", "get", aged).output
-    assert "no sample of pulse" in run(*shorten, "--yes").output
-
-
-def test_shortening_gives_no_sample_to_a_later_reader(clinic, aged, run, tmp_path):
-    clinic.content.share(aged, "pulse", ["member:maker"])
-    options = "--keep", "30d", "--copy", tmp_path / "copy.csv", "--yes"
-    assert "samples with other readers" in run("twin", "shorten", aged, "pulse", *options).output
-    assert values(clinic, aged) == [77, 60]
-
-
-def test_shortening_reopens_no_erased_period(clinic, aged, run, tmp_path):
-    clinic.content.erase(aged, "telemetry/pulse")
-    clinic.content.share(aged, "pulse", ["member:maker"])
-    options = "--keep", "30d", "--copy", tmp_path / "copy.csv", "--yes"
-    assert "this would undo that" in run("twin", "shorten", aged, "pulse", *options).output
-
-
-def test_an_interrupted_shortening_is_completed_from_its_copy(
-    clinic, aged, run, tmp_path, monkeypatch
-):
-    async def fail(*_, **__):
-        raise LedgerError(Code.HOLDER_REFUSED)
-
-    copy = tmp_path / "copy.csv"
-    with monkeypatch.context() as patch:
-        patch.setattr(PrivateWrite, "send", fail)
-        stopped = run("twin", "shorten", aged, "pulse", "--keep", "30d", "--copy", copy, "--yes")
-    assert (str(copy) in stopped.output, copy.stat().st_mode & 0o777) == (True, 0o600)
-    User().follow(Step.RECORD_COPY, stopped.output)
-    clinic.linearize()
-    assert values(clinic, aged) == [60]

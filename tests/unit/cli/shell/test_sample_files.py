@@ -5,9 +5,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source, sample_lines
-from twinledger.client import Code, LedgerError, PropertyValue, Samples, Timestamp
+from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source
+from twinledger.client import Code, LedgerError, PropertyValue, Timestamp
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.series_file import sample_lines
 
 EIGHT_US = 1_803_888_000_000_000
 """2027-03-01T08:00Z."""
@@ -93,7 +94,7 @@ def test_a_file_without_samples_is_refused(tmp_path: Path) -> None:
 )
 def test_what_is_written_is_read_again(tmp_path: Path, values: list[PropertyValue]) -> None:
     times = [EIGHT_US + 1, *range(len(values) - 1)]
-    lines = [*sample_lines(Samples(times, values))]
+    lines = [*sample_lines(times, values)]
     assert all(line.isascii() and line.isprintable() and ",=" not in line for line in lines)
     assert not any(cell.lstrip()[0] in "=+-@" for line in lines for cell in line.split(";"))
     samples = read(tmp_path, "\n".join(lines))

@@ -325,7 +325,8 @@ export type BindingWriteTerms = Message<"twinledger.v1.BindingWriteTerms"> & {
   sold: boolean;
 
   /**
-   * The height that erased it, or 0.
+   * The height that erased it, or 0. Also 0 if that block reopened its period with a shorter
+   * retention.
    *
    * @generated from field: uint64 erased = 8;
    */

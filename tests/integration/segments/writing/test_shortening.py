@@ -1,0 +1,157 @@
+"""An owner shortens the retention of samples that are recorded, and no young sample is lost."""
+
+import asyncio
+from datetime import timedelta
+
+import pytest
+
+from tests.integration.segments.writing.looking import INSURER, refused, values
+from tests.support.cli.commands import invoke
+from tests.support.cli.user import User
+from twinledger.client import Code, LedgerError, Permission
+from twinledger.client.content import shortening
+from twinledger.client.internal.writing import PrivateWrite
+from twinledger.connectors import Outbox, Reading
+from twinledger.ledger.catalogue.steps import Step
+
+GATEWAY = "clinic/gateway"
+
+
+@pytest.fixture
+def run(site):
+    return lambda *words: invoke(*words, "--profile", site.profile_file())
+
+
+@pytest.fixture
+def copy(tmp_path):
+    return tmp_path / "copy.csv"
+
+
+@pytest.fixture
+def while_closed(monkeypatch):
+    """Runs a function after the last read of the samples, and before their erasure."""
+
+    def install(action):
+        save = shortening._save
+        monkeypatch.setattr(shortening, "_save", lambda *given: (save(*given), action()))
+
+    return install
+
+
+@pytest.fixture
+def aged(site, clinic, twin):
+    """A twin whose pulse is kept for ever, with an old and a young sample."""
+    samples = [(site.now - timedelta(100), 77), (site.now - timedelta(2), 60)]
+    clinic.twins.record(twin, {"pulse": samples}, readers=INSURER)
+    return twin
+
+
+def test_the_shown_retention_is_true_of_old_samples_until_the_owner_shortens_it(
+    site, clinic, aged, run, tmp_path
+):
+    shorten = "twin", "shorten", aged, "pulse", "--keep", "30d", "--copy", tmp_path / "copy.csv"
+    clinic.content.share(aged, "pulse", keep="30d")
+    assert "for 30 days; for ever before" in run("twin", "get", aged).output
+    assert "keeps 1 later sample" in run(*shorten, "--dry-run").output
+    assert "add --yes" in run(*shorten).output
+    assert values(clinic, aged) == [77, 60]
+    assert run(*shorten, "--yes").exit_code == 0
+    assert (values(site.client("insurer"), aged), [*tmp_path.iterdir()]) == ([60], [])
+    assert clinic.twins.get(aged).latest == {"pulse": 60}
+    assert "for 30 days\n" in run("twin", "get", aged).output
+    assert "no sample of pulse" in run(*shorten, "--yes").output
+
+
+def test_shortening_gives_no_sample_to_a_later_reader(clinic, aged, run, tmp_path):
+    clinic.content.share(aged, "pulse", ["member:maker"])
+    options = "--keep", "30d", "--copy", tmp_path / "copy.csv", "--yes"
+    assert "samples with other readers" in run("twin", "shorten", aged, "pulse", *options).output
+    assert values(clinic, aged) == [77, 60]
+
+
+def test_shortening_reopens_no_erased_period(clinic, aged, run, tmp_path):
+    clinic.content.erase(aged, "telemetry/pulse")
+    clinic.content.share(aged, "pulse", ["member:maker"])
+    options = "--keep", "30d", "--copy", tmp_path / "copy.csv", "--yes"
+    assert "this would undo that" in run("twin", "shorten", aged, "pulse", *options).output
+
+
+def test_an_interrupted_shortening_is_completed_from_its_copy(
+    clinic, aged, run, tmp_path, monkeypatch
+):
+    async def fail(*_, **__):
+        raise LedgerError(Code.HOLDER_REFUSED)
+
+    copy = tmp_path / "copy.csv"
+    with monkeypatch.context() as patch:
+        patch.setattr(PrivateWrite, "send", fail)
+        stopped = run("twin", "shorten", aged, "pulse", "--keep", "30d", "--copy", copy, "--yes")
+    assert (str(copy) in stopped.output, copy.stat().st_mode & 0o777) == (True, 0o600)
+    User().follow(Step.RECORD_COPY, stopped.output)
+    clinic.linearize()
+    assert values(clinic, aged) == [60]
+
+
+@pytest.mark.parametrize("writer", ["clinic/admin", GATEWAY])
+def test_a_sample_sent_just_before_the_erasure_is_refused_and_taken_afterwards(
+    site, clinic, aged, copy, while_closed, writer
+):
+    late = {"pulse": [(site.now, 61)]}
+
+    async def record():
+        async with site.connect(writer) as ledger:
+            with refused(Code.ACCESS_DENIED):
+                await ledger.twins.record(aged, late)
+
+    while_closed(lambda: asyncio.run(record()))
+    assert clinic.content.shorten(aged, "pulse", "30d", copy).kept == 1
+    site.client(writer).twins.record(aged, late)
+    assert (values(clinic, aged), clinic.access.policy(aged).rules) == ([60, 61], ())
+
+
+def test_an_outbox_delivers_its_young_readings_after_a_shortening(site, clinic, aged, copy):
+    async def deliver(*readings):
+        who = {"profile": site.profile_file(GATEWAY), "identity": site.identity(GATEWAY)}
+        async with Outbox(copy.with_name("outbox"), **who) as outbox, asyncio.timeout(60):
+            await outbox.put(readings)
+            await outbox.flush()
+            return outbox.status()
+
+    old, young = (Reading(aged, "pulse", site.now - timedelta(age), age) for age in (50, 1))
+    clinic.content.shorten(aged, "pulse", "30d", copy)
+    assert asyncio.run(deliver(old, young)).discarded == 1
+    assert values(clinic, aged) == [60, 1]
+    clinic.content.erase(aged, "telemetry/pulse")
+    clinic.content.share(aged, "pulse", INSURER, keep="10d", make_private=True)
+    asyncio.run(deliver(Reading(aged, "pulse", site.now - timedelta(3), 3)))
+    assert values(clinic, aged) == []
+
+
+def test_a_shortening_that_is_overtaken_erases_nothing_and_lets_writers_in_again(
+    site, clinic, aged, copy, while_closed
+):
+    async def share():
+        async with site.connect() as ledger:
+            await ledger.content.share(aged, "pulse", ["member:maker"])
+
+    while_closed(lambda: asyncio.run(share()))
+    with refused(Code.BAD_REQUEST, "samples with other readers"):
+        clinic.content.shorten(aged, "pulse", "30d", copy)
+    clinic.twins.record(aged, {"pulse": [(site.now, 61)]})
+    assert (values(clinic, aged), copy.exists()) == ([77, 60, 61], False)
+
+
+def test_a_shortening_lifts_no_denial_of_the_owner(clinic, aged, copy):
+    clinic.access.revoke(aged, "everyone", [Permission.CORRECT], path="telemetry/pulse")
+    with refused(Code.BAD_REQUEST, "has a denial for everyone"):
+        clinic.content.shorten(aged, "pulse", "30d", copy)
+    assert len(clinic.access.policy(aged).rules) == 1
+
+
+def test_a_shortening_needs_an_admin_and_a_new_file(site, clinic, aged, copy):
+    with refused(Code.ACCESS_DENIED):
+        site.client(GATEWAY).content.shorten(aged, "pulse", "30d", copy)
+    copy.write_text("mine")
+    with refused(Code.BAD_REQUEST, "Name a new file"):
+        clinic.content.shorten(aged, "pulse", "30d", copy)
+    assert (values(clinic, aged), copy.read_text()) == ([77, 60], "mine")
