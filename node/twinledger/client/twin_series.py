@@ -15,7 +15,7 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Pairs, Samples, samples_by_series
-from twinledger.client.sending.consent import Consent, consenting
+from twinledger.client.sending.consent import Consent, consenting, declared_paths
 from twinledger.client.wire import Value
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.times import microseconds
@@ -230,7 +230,7 @@ class TwinSeries:
         keep: Keep | None = None,
         copies: Count = 0,
         ignore_rules: bool = False,
-        public: bool = False,
+        public: Iterable[str] | bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> "batcher_module.Batcher":
@@ -238,10 +238,12 @@ class TwinSeries:
 
         It sends when it has `max_samples`, when the oldest has waited `max_age_seconds`, and at
         each full hour. It tries each transaction for `timeout_seconds`, and then stops. The other
-        options are as in `record`, but it never begins an erased series again.
+        options are as in `record`, but it never begins an erased series again, and `public` is a
+        list of the series to which that option applies. True is refused.
         """
         limits = max_samples, max_age_seconds, timeout_seconds
-        options = Consent(public, allow_commands, ignore_rules), Privacy.of(readers, keep, copies)
+        consent = Consent(allow_commands=allow_commands, ignore_rules=ignore_rules)
+        options = consent, Privacy.of(readers, keep, copies), declared_paths(public)
         return batcher_module.Batcher(self._session, self._writer, *limits, *options)
 
     async def samples(

@@ -61,9 +61,13 @@ class RowCourier(Courier):
     """The connection of this round."""
 
     def __init__(
-        self, problems: Problems, one_by_one: bool, is_untyped: Callable[[Row], bool]
+        self,
+        problems: Problems,
+        one_by_one: bool,
+        is_untyped: Callable[[Row], bool],
+        declared: frozenset[str],
     ) -> None:
-        super().__init__(None)
+        super().__init__(None, declared)
         self._is_backlog = False
         self._problems = problems
         self._one_by_one = one_by_one
@@ -109,7 +113,7 @@ class RowCourier(Courier):
     async def _intended(self, rows: list[Row], private: Iterable[tuple[str, str]]) -> list[Row]:
         """Sets aside the samples that may be public by an oversight, and returns the other rows."""
         samples = by_subject(row for row in rows if row.kind == Kind.SAMPLE)
-        public = {own[0][1:3]: own for own in samples.values()}
+        public = {own[0][1:3]: own for own in samples.values() if own[0].name not in self._declared}
         refused = await refused_series(self._writer.session, public, None, private)
         for series, error in [*refused.items()][:DETAILED_MAX]:
             await self._set_aside(public[series], error)
@@ -302,7 +306,9 @@ def _loads(
     for row in _in_order_of_time(rest) if unless_late else rest:
         operation = row.operation(unless_late=unless_late)
         subject = "" if row.kind == Kind.ANSWER else row.subject  # each answer stands on its own
-        items.append((str(row.id), Cost.of(operation, limits), Change([operation], row, subject)))
+        path = row.name if row.kind == Kind.PROPERTY else ""
+        change = Change([operation], row, subject, path=path)
+        items.append((str(row.id), Cost.of(operation, limits), change))
     yield from Room.of(limits, per_block=PER_BLOCK).pack(items)
 
 

@@ -52,8 +52,9 @@ class Delivery(RowCourier):
         copies: int,
         telling_marks: TellingMarks,
         restated: Callable[[Row], Row],
+        declared: frozenset[str],
     ) -> None:
-        super().__init__(problems, one_by_one, is_untyped)
+        super().__init__(problems, one_by_one, is_untyped, declared)
         self._store, self._restated = store, restated
         self._copies, self._telling_marks = copies, telling_marks
         self._private: tuple[Ledger, PrivateRows] | None = None

@@ -22,6 +22,7 @@ from twinledger.client.internal.writing import (
     Keep,
     Privacy,
     consenting,
+    declared_paths,
     from_message,
     to_message,
 )
@@ -54,7 +55,7 @@ _BEHIND_SECONDS: Final = 60.0
 """How long it may send without a break before that is a problem, unless it collects for longer."""
 _OUTBOX: Final = "the outbox"
 _BACKLOG: Final = "the backlog"
-_HOW_TO_STAY_PRIVATE: Final = "Name the readers again, or set public = true."
+_HOW_TO_STAY_PRIVATE: Final = "Name the readers again, or list that name under public."
 _HOW_TO_KEEP_UP: Final = (
     "If the number does not fall, raise max_age_seconds or send fewer readings. They wait in the"
     " outbox, and at their source once it is full."
@@ -93,7 +94,7 @@ class Outbox:
         max_rejected_bytes: int = 64 * 2**20,
         max_age_seconds: float = 1.0,
         one_by_one: bool = False,
-        public: bool = False,
+        public: Iterable[str] | bool = False,
         readers: Iterable[str] | None = None,
         keep: Keep | None = None,
         copies: int = 0,
@@ -116,8 +117,9 @@ class Outbox:
             max_age_seconds: How long readings are collected for one transaction.
             one_by_one: Send each sample of a series in a transaction of its own, so that rules of
                 the first edition see them all. That is much slower.
-            public: Record a series even if it has the name of a private property, or nearly that of
-                a private series. Otherwise its readings are set aside.
+            public: The names of the series and properties that every member may see even if they
+                are new on a twin with private data, or a private property has or had the name.
+                Any other such reading is set aside. True is refused.
             readers: Make the series private, as in `Twins.record`. It then takes no properties. A
                 reading that was put as private stays so, however the file is opened later.
             keep: As in `Twins.record`.
@@ -133,9 +135,8 @@ class Outbox:
         self._max_rejected_bytes, self._reread = max_rejected_bytes, reread
         self._privacy = privacy if (privacy := Privacy.of(readers, keep)).is_asked else None
         self._copies = copies
-        self._consent = Consent(
-            public, ignore_rules=ignore_rules, allow_implausible=allow_implausible
-        )
+        self._declared = declared_paths(public)
+        self._consent = Consent(ignore_rules=ignore_rules, allow_implausible=allow_implausible)
         self.problems: Problems = Problems(on_problem)
         self._path, self._profile, self._identity = Path(path), profile, identity
         self._addresses, self._one_by_one, self._inherit_from = addresses, one_by_one, inherit_from
@@ -210,6 +211,7 @@ class Outbox:
                 self._copies,
                 self._telling_marks,
                 self._restated,
+                self._declared,
             )
             self._stopped = None
             with consenting(*self._consent):
@@ -312,10 +314,11 @@ class Outbox:
             items = self._items_of(self._reread(message))
         except LedgerError as error:
             return Items(unusable=[replace(message, error=error)])
-        if message.public is None or self._consent.public:
+        if message.public is None:
             return items
         for row, privacy in zip(items.rows, items.readers, strict=True):
-            if privacy is None and path_name(row.name) not in message.public:
+            may_be_public = row.name in self._declared or path_name(row.name) in message.public
+            if privacy is None and not may_be_public:
                 detail = f"it had readers when it was set aside, and {row.name} would be public"
                 refusal = LedgerError(Code.CONFIG_INVALID, detail, next_step=_HOW_TO_STAY_PRIVATE)
                 self.problems.report(message.source, refusal)

@@ -114,7 +114,7 @@ def test_a_batcher_hands_back_that_series_and_records_the_others(ledger, twin):
     with pytest.raises(RecordingError) as caught:
         record(SECRET)
     assert [(it.series, it.error.code) for it in caught.value.unrecorded] == [("tenant", PRIVATE)]
-    record("for all", public=True)
+    record("for all", public=["tenant"])
     assert [len(ledger.twins.samples(twin, each)) for each in ("steps", "tenant")] == [3, 1]
 
 
@@ -132,7 +132,7 @@ def test_an_outbox_sets_that_series_aside_and_records_the_others(site, ledger, t
         return [each.code for each in problems]
 
     assert asyncio.run(send(SECRET)) == [PRIVATE]
-    assert asyncio.run(send("for all", public=True)) == []
+    assert asyncio.run(send("for all", public=["tenant"])) == []
     assert [len(ledger.twins.samples(twin, each)) for each in ("steps", "tenant")] == [3, 1]
 
 

@@ -140,7 +140,13 @@ def test_it_takes_nothing_while_too_much_is_set_aside_until_that_is_settled(tmp_
     asyncio.run(run())
 
 
-@pytest.mark.parametrize("settled_by", [{"readers": ["member:maker"]}, {"public": True}])
+@pytest.mark.parametrize("public", [True, "flow"])
+def test_an_outbox_declares_only_a_list_of_names_public(tmp_path, public):
+    with pytest.raises(LedgerError, match="public must be a list of names"):
+        outbox_in(tmp_path, public=public)
+
+
+@pytest.mark.parametrize("settled_by", [{"readers": ["member:maker"]}, {"public": ["flow"]}])
 def test_a_message_that_had_readers_gives_no_public_reading_unasked(tmp_path, settled_by):
     async def waiting_after_retry(**options) -> int:
         async with outbox_in(tmp_path, on_problem=str, reread=lambda _: [READING], **options) as it:
@@ -151,6 +157,7 @@ def test_a_message_that_had_readers_gives_no_public_reading_unasked(tmp_path, se
         async with outbox_in(tmp_path, on_problem=str, readers=["member:maker"]) as outbox:
             await outbox.put([MESSAGE])
         assert await waiting_after_retry() == 0
+        assert await waiting_after_retry(public=["battery"]) == 0
         (kept,) = read_set_aside(tmp_path / "outbox.db")
         assert "flow would be public" in kept.error.detail
         assert await waiting_after_retry(**settled_by) == 1

@@ -755,7 +755,7 @@ class SyncTwins:
         keep: Keep | None = None,
         copies: Count = 0,
         ignore_rules: bool = False,
-        public: bool = False,
+        public: Iterable[str] | bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> SyncBatcher:

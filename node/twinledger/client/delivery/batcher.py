@@ -67,11 +67,12 @@ class Batcher:
         timeout_seconds: float | None,
         consent: Consent = NO_CONSENT,
         privacy: Privacy = AS_BOUND,
+        declared: frozenset[str] = frozenset(),
     ) -> None:
         self._consent, self._time = consent, session.time
         self._begun_us = 0
         """When the first sample of the buffer was added, by the ledger's time."""
-        self._recorder = Recorder(session, writer, timeout_seconds, privacy)
+        self._recorder = Recorder(session, writer, timeout_seconds, privacy, declared)
         self._skipped_us = session.time.skipped_us
         self._max_samples = max_samples
         self._max_age_seconds = max_age_seconds

@@ -8,12 +8,16 @@
 Transactions are independent of each other, so order needs one in flight at a time. A load stays
 first in its queue until it is recorded, given up or replaced by its parts. So after any error the
 queue holds all that is left, in order. Each part is smaller than its load, so the loop ends.
+
+A declaration covers its whole transaction, so a load is declared public only if all its names are.
+A load that has other names too goes undeclared, which keeps its rows whole. If nodes keep it out of
+the blocks, its declared names are sent apart from the others.
 """
 
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.delivery.dividing import Divider, Part
@@ -35,7 +39,11 @@ from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
+from twinledger.client.sending.consent import consenting
 from twinledger.ledger.errors import Code, suppress_codes
+
+_OF_UNDECLARED: Final = (Code.PROPERTY_IS_PRIVATE, Code.SERIES_IS_PRIVATE)
+"""The refusals that a declaration may lift."""
 
 
 class Courier(ABC):
@@ -44,9 +52,12 @@ class Courier(ABC):
     _per_block: ClassVar[int] = SAMPLES_PER_BLOCK
     _writer: Writer
 
-    def __init__(self, timeout_seconds: float | None) -> None:
-        """The timeout applies to each transaction."""
+    def __init__(
+        self, timeout_seconds: float | None, declared: frozenset[str] = frozenset()
+    ) -> None:
+        """The timeout applies to each transaction. `declared` is a result of `declared_paths`."""
         self._timeout_seconds = timeout_seconds
+        self._declared = declared
         self._divider = Divider()
 
     async def _screen(self, load: Load) -> Load:
@@ -81,11 +92,15 @@ class Courier(ABC):
         """Sends loads until none is left."""
         while queue:
             load = await self._screen(queue[0])
-            parts, receipt = await self._attempt(load) if load else ([], None)
+            with consenting(public=all(map(self._is_declared, load))):
+                parts, receipt = await self._attempt(load) if load else ([], None)
             queue.popleft()
             queue.extendleft(reversed(parts))
             if receipt:
                 await self._writer.warn_after(receipt)
+
+    def _is_declared(self, piece: Batch | Change) -> bool:
+        return (piece.series if isinstance(piece, Batch) else piece.path) in self._declared
 
     async def _attempt(self, load: Load) -> tuple[list[Load], TransactionReceipt | None]:
         """Returns the loads that take the place of one, or else its receipt."""
@@ -119,6 +134,11 @@ class Courier(ABC):
 
     def _parts(self, load: Load, rejection: Rejected) -> list[Load]:
         """Divides a rejected load if a part of it may be sound."""
+        if rejection.code in _OF_UNDECLARED:
+            declared = [piece for piece in load if self._is_declared(piece)]
+            undeclared = [piece for piece in load if not self._is_declared(piece)]
+            if declared and undeclared:
+                return [declared, undeclared]
         if times := times_of(load):
             return self._repacked(load, self._divider.after(times, rejection))
         subjects = [it.subject or n for n, it in enumerate(load) if isinstance(it, Change)]

@@ -115,8 +115,9 @@ class Recorder(Courier):
         writer: Writer,
         timeout_seconds: float | None,
         privacy: Privacy = AS_BOUND,
+        declared: frozenset[str] = frozenset(),
     ) -> None:
-        super().__init__(timeout_seconds)
+        super().__init__(timeout_seconds, declared)
         self._privacy = privacy
         self._private: courier.PrivateCourier | None = None
         """Has the private samples, which are sent after the queue."""
@@ -193,7 +194,7 @@ class Recorder(Courier):
         """Returns public samples, without those that may be public by an oversight."""
         if self._receipts is not None:  # a call is refused as a whole
             return runs
-        series = [each[:2] for each in runs]
+        series = [run[:2] for run in runs if run.series not in self._declared]
         refused = await oversights.refused_series(self._session, series, self._timeout_seconds)
         self._rejected += [Unrecorded(*it[:3], refused[it[:2]]) for it in runs if it[:2] in refused]
         return [it for it in runs if it[:2] not in refused]

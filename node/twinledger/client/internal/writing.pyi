@@ -95,6 +95,7 @@ from twinledger.client.sending.consent import OLD_US as OLD_US
 from twinledger.client.sending.consent import Consent as Consent
 from twinledger.client.sending.consent import consenting as consenting
 from twinledger.client.sending.consent import current_consent as current_consent
+from twinledger.client.sending.consent import declared_paths as declared_paths
 from twinledger.client.sending.guards import check_clock as check_clock
 from twinledger.client.sending.guards import check_operations as check_operations
 from twinledger.client.sending.guards import check_values as check_values

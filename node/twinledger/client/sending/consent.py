@@ -3,10 +3,13 @@
 Like the terms of ``asking`` it is a context variable, since one call may sign in many places.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from typing import Final, NamedTuple
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path
 
 OLD_US: Final = 600_000_000
 """A sample is old if it was taken longer than this before the caller handed it over."""
@@ -44,6 +47,23 @@ def consenting(
     if public or allow_commands or ignore_rules or allow_implausible:
         return _added(Consent(public, allow_commands, ignore_rules, allow_implausible))
     return _UNCHANGED
+
+
+def declared_paths(public: Iterable[str] | bool) -> frozenset[str]:
+    """Returns the paths of the names that a batcher, an outbox or a connector declares public.
+
+    Such a writer cannot declare everything, since it does not know the names that it will get.
+
+    Raises:
+        LedgerError: BAD_REQUEST unless it is a list or False; BAD_PATH.
+    """
+    if public is False:
+        return frozenset()
+    if isinstance(public, bool | str):
+        detail = "public must be a list of names here, so that a mistyped name is not published"
+        step = 'List the series and properties that every member may see: public = ["battery"].'
+        raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+    return frozenset(map(escape_path, public))
 
 
 def allow_implausible() -> AbstractContextManager[None]:

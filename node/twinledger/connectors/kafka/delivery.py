@@ -18,6 +18,7 @@ from twinledger.client.internal.writing import (
     Run,
     by_twin,
     consenting,
+    declared_paths,
     has_private_series,
     private_among,
     writer_of,
@@ -52,7 +53,9 @@ class Delivery(RowCourier):
         problems: Problems,
         counts: Counter[str],
     ) -> None:
-        super().__init__(problems, options.one_by_one, self._is_bare)
+        super().__init__(
+            problems, options.one_by_one, self._is_bare, declared_paths(options.public)
+        )
         self._ledger, self._writer = ledger, writer_of(ledger)
         self._options, self._letters, self._counts = options, letters, counts
         self._private = set[Series]()
@@ -70,7 +73,6 @@ class Delivery(RowCourier):
         with (
             redirected(self._log_once),
             consenting(
-                options.public,
                 ignore_rules=options.ignore_rules,
                 allow_implausible=options.allow_implausible,
             ),

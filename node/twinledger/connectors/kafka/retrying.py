@@ -17,6 +17,7 @@ from twinledger.connectors.kafka.partitions import survey
 from twinledger.connectors.kafka.positions import Outdated, Partition, Positions
 from twinledger.connectors.problems import Problems
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import first_few
 
 _ATTEMPTS_MAX: Final = 8
 _SKIPPED_MAX: Final = 20_000
@@ -132,12 +133,11 @@ class Retry:
         if not (routes := self._mapper.routes.get(note.topic)):
             return LedgerError(Code.CONFIG_INVALID, "no mapping has this topic any more")
         public = {each.name for each in routes if not each.privacy}
-        is_exposed = note.private & public or (
-            note.private and not any(it.privacy for it in routes)
-        )
-        if is_exposed and not self._cluster.settings.recording.public:
+        has_lost_readers = note.private and not any(route.privacy for route in routes)
+        exposed = public if has_lost_readers else public & note.private
+        if undeclared := sorted(exposed.difference(self._cluster.settings.recording.public)):
             detail = "its messages had readers when they were rejected, and now would be public"
-            step = "Name the readers again, or set recording.public = true."
+            step = f"Name the readers again, or list {first_few(undeclared)} in recording.public."
             return LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
         for each in () if self._takes_uncertain else note.reasons:
             if each.code == Code.READING_UNCERTAIN:

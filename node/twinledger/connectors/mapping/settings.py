@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import (
     AfterValidator,
+    BeforeValidator,
     ConfigDict,
     Field,
     PlainValidator,
@@ -16,6 +17,7 @@ from pydantic import (
     model_validator,
 )
 
+from twinledger.client.internal.writing import declared_paths
 from twinledger.connectors.readings import Reading
 from twinledger.credentials.profile import Profile
 from twinledger.files.settings import (
@@ -57,6 +59,24 @@ def _zone(name: object) -> tzinfo:
     raise ValueError(
         f"this machine knows no zone {name}: write it like Europe/Berlin, UTC or -05:00"
     )
+
+
+def _listed(public: object) -> object:
+    if public is False or public == "false":  # a variable's value is a text
+        return ()
+    if not isinstance(public, list | tuple):
+        raise ValueError(  # noqa: TRY004 - pydantic reports only this kind
+            'list the series and properties that every member may see, such as ["battery"]'
+        )
+    return public
+
+
+def _check_public(public: tuple[str, ...]) -> tuple[str, ...]:
+    try:
+        declared_paths(public)
+    except LedgerError as error:
+        raise ValueError(error.message) from error
+    return public
 
 
 File = Annotated[Path, AfterValidator(_beside_the_file)]
@@ -173,7 +193,7 @@ class RecordingSection(_WithReaders):
 
     max_age_seconds: float = Field(default=1.0, gt=0, le=3600)
     one_by_one: bool = False
-    public: bool = False
+    public: Annotated[tuple[str, ...], BeforeValidator(_listed), AfterValidator(_check_public)] = ()
     copies: int = Field(default=0, ge=0, le=32)
     ignore_rules: bool = False
     allow_implausible: bool = False

@@ -9,6 +9,7 @@ from asyncua.ua.attribute_ids import AttributeIds
 
 from twinledger.client import Finding, Identity, Ledger, connect, operations
 from twinledger.client.internal.connection import redirected, warn
+from twinledger.client.internal.writing import declared_paths
 from twinledger.connectors.opcua.destinations import (
     UNITS,
     Destination,
@@ -157,19 +158,24 @@ async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str
         await resume(
             ledger, bare := [it for it in destinations if _lacks_unit(it) and not it.model]
         )
-        public = []
+        declared = declared_paths(settings.outbox.public)
+        declared_units, undeclared_units = [], []
         private: _PrivateUnits = defaultdict(dict)
         for each in (it for it in bare if not (it.is_hidden or it.variable.latest_us)):
             twin_id, unit = each.variable.twin, {UNITS + each.variable.name: each.variable.unit}
-            if (readers := _readers(settings, each)) is None:
-                public.append(operations.update_twin(twin_id, set=unit))
-            else:
+            if (readers := _readers(settings, each)) is not None:
                 private[twin_id, readers] |= unit
-        changes = [*map(operations.create_twin, missing), *public]
+            elif each.variable.name in declared:
+                declared_units.append(operations.update_twin(twin_id, set=unit))
+            else:
+                undeclared_units.append(operations.update_twin(twin_id, set=unit))
+        changes = [*map(operations.create_twin, missing), *undeclared_units]
         for batch in batches(changes, _OPERATIONS_PER_TRANSACTION):
-            await ledger.submit(*batch, public=settings.outbox.public)
+            await ledger.submit(*batch)
+        for batch in batches(declared_units, _OPERATIONS_PER_TRANSACTION):
+            await ledger.submit(*batch, public=True)
         await _note_private(ledger, private)
-    return missing, len(public), sum(map(len, private.values()))
+    return missing, len(declared_units) + len(undeclared_units), sum(map(len, private.values()))
 
 
 async def _note_private(ledger: Ledger, units: _PrivateUnits) -> None:

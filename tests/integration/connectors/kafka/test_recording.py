@@ -51,6 +51,36 @@ def test_a_device_records_public_series_under_protocol_2_and_retries_the_rest(ka
         assert done.exit_code == 0, done.output
 
 
+def declare_public(plant, *names):
+    setting = f"[recording]\npublic = {json.dumps(names)}"
+    plant.file.write_text(plant.file.read_text().replace("[recording]", setting))
+
+
+def test_only_the_declared_names_are_published_beside_a_private_series(plant):
+    bound = plant.client.submit(operations.bind_series(plant.twin, ["pulse"], ["member:clinic"]))
+    plant.configure(
+        pulse="", battery="", puls="", site='property = "site"', note='property = "note"'
+    )
+    declare_public(plant, "battery", "site")
+    plant.send({"pulse": 1, "battery": 2, "puls": "secret", "site": "Ulm", "note": "secret"})
+    plant.drain()
+    twin = plant.client.twins.get(plant.twin)
+    assert (twin.latest, twin.reported) == ({"pulse": 1, "battery": 2}, {"site": "Ulm"})
+    blocks = plant.client.blocks(bound.height, plant.client.linearize())
+    assert not any(b"secret" in raw for block in blocks for raw in block.transactions)
+
+
+def test_a_retry_publishes_what_had_readers_only_under_a_declared_name(plant):
+    plant.configure(pulse=PRIVATE)
+    plant.pulses(1, key=(late := f"{plant.twin}-late"))
+    plant.drain()
+    plant.client.twins.create(late)
+    for name, recorded in (("battery", 0), ("pulse", 1)):
+        plant.configure(pulse="")
+        declare_public(plant, name)
+        assert plant.command("retry")["recorded"] == recorded
+
+
 @BOTH_KAFKAS
 def test_rejected_messages_are_listed_and_those_of_one_code_are_discarded(plant):
     def listed():

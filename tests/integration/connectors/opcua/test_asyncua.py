@@ -318,6 +318,25 @@ def test_a_unit_is_as_private_as_its_series(site, plc, tmp_path, readers):
     assert (len(twin.reported), len(twin.properties)) == (17, 0 if readers else 17)
 
 
+def declare_public(config, name):
+    config.write_text(config.read_text().replace("[outbox]", f'[outbox]\npublic = ["{name}"]'))
+
+
+def test_only_a_declared_name_gets_a_public_unit_beside_private_data(site, plc, tmp_path):
+    machine, name = plc.machine()
+    for label in ("heat", "haet"):
+        plc.variable(machine, label, unit=CELSIUS)
+    site.client().twins.create(name)
+    site.client().twins.update(name, set={"tenant": "A"}, readers=["member:clinic"])
+    site.identity("clinic").save(key := tmp_path / "admin.key")
+    for labels, exit_code, units in ((["heat", "haet"], 1, []), (["heat"], 0, ["units/heat"])):
+        config = settings_file(tmp_path, site, plc.address, OPEN, name, *labels)
+        make_public(config)
+        declare_public(config, "heat")
+        assert command("opcua", config, "--create-twins", key).exit_code == exit_code
+        assert [unit.path for unit in site.client().twins.get(name).properties] == units
+
+
 def test_a_private_unit_reaches_only_those_who_are_named_for_it(site, plc, tmp_path):
     machine, name = plc.machine()
     heat = plc.variable(machine, "heat", 32.0, unit=FAHRENHEIT)

@@ -24,6 +24,13 @@ def readers(ledger, twin_id):
     return {it.name: it.latest.present_readers for it in ledger.twins.get(twin_id).private_series}
 
 
+def transactions_since(ledger, height):
+    """Returns the bytes of all transactions from a height on, also of the rejected ones."""
+    return [
+        raw for block in ledger.blocks(height, ledger.linearize()) for raw in block.transactions
+    ]
+
+
 @contextmanager
 def refused(code, match=None):
     with pytest.raises(LedgerError, match=match) as caught:

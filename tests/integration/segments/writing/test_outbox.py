@@ -13,6 +13,7 @@ from tests.integration.segments.writing.looking import (
     SECRET,
     readers,
     refused,
+    transactions_since,
     values,
 )
 from twinledger.client import Code, LedgerError, Permission, Role
@@ -79,6 +80,30 @@ def test_a_new_public_series_is_set_aside_even_if_it_is_put_before_a_private_one
         Reading(twin, "heart_rate", site.now, 3, readers=INSURER),
     )
     assert (status.rejected, clinic.twins.get(twin).latest) == (2, {"heart_rate": 3})
+
+
+def test_an_outbox_publishes_the_names_that_it_declares_and_no_other(
+    site, clinic, new_twin, deliver
+):
+    twin, height = new_twin("Stretcher"), clinic.linearize()
+    clinic.twins.update(twin, set={"ward": 1})
+    clinic.twins.record(twin, {"steps": [(site.now - timedelta(minutes=1), 0)]})
+    deliver(Reading(twin, "pulse", site.now, 1, readers=INSURER))
+    status, _ = deliver(
+        Reading(twin, "puls", site.now, SECRET),
+        Reading(twin, "battery", site.now, 2),
+        Reading(twin, "battery/puls", site.now, SECRET),
+        Reading(twin, "steps", site.now, 3),
+        Reading(twin, "ward", site.now, 4, Kind.PROPERTY),
+        Reading(twin, "Bed site", site.now, "Ulm", Kind.PROPERTY),
+        Reading(twin, "diagnosis", site.now, SECRET, Kind.PROPERTY),
+        public=["battery", "Bed site"],
+    )
+    stored = clinic.twins.get(twin)
+    assert stored.latest == {"pulse": 1, "battery": 2, "steps": 3}
+    assert sorted(map(str, stored.reported.values())) == ["4", "Ulm"]
+    assert status.rejected == 3
+    assert SECRET.encode() not in b"".join(transactions_since(clinic, height))
 
 
 def test_an_erasure_leaves_no_reading_or_digest_even_after_a_reopening(

@@ -12,17 +12,19 @@ from tests.integration.segments.writing.looking import (
     after_staging,
     readers,
     refused,
+    transactions_since,
     values,
 )
 from twinledger.client import Code, LedgerError, LedgerWarning, Permission, RecordingError, Samples
 from twinledger.client import operations as op
 from twinledger.client.connection.session import Session
-from twinledger.client.delivery.private import sorting
+from twinledger.client.delivery.private import oversights, sorting
 from twinledger.client.internal.connection import session_of
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.node.services.write_terms import WriteTerms
+from twinledger.twins.operations.exposure import PUBLIC_SALT
 
 
 def test_samples_are_stored_as_the_model_has_them_with_a_segment_for_each_day(site, clinic, twin):
@@ -94,6 +96,44 @@ def test_a_batcher_that_may_not_read_hands_back_a_new_name_each_time(site, clini
             with refused(Code.PROPERTY_IS_PRIVATE, "Heart_Rate.* is new"):
                 batcher.flush()
     assert clinic.twins.get(twin).latest == {"battery": 2, "heartRate": 2}
+
+
+def test_a_batcher_publishes_the_names_that_it_declares_and_no_other(site, clinic, new_twin):
+    twins = [new_twin("Stretcher") for _ in range(3)]
+    for twin_id in twins:
+        clinic.twins.record(twin_id, {"steps": [(site.now - timedelta(minutes=1), 0)]})
+        clinic.submit(op.bind_series(twin_id, ["pulse"], BOTH))
+    height = clinic.linearize()
+    with clinic.twins.batcher(public=["Battery level"]) as batcher:
+        for twin_id in twins:
+            for name in ("steps", "Battery level", "pulse"):
+                batcher.add(twin_id, name, 1)
+            batcher.add(twin_id, "puls", SECRET)
+        with refused(Code.PROPERTY_IS_PRIVATE, "puls.* is new") as caught:
+            batcher.flush()
+        assert [lost.series for lost in caught.value.unrecorded] == ["puls"] * 3
+        sent = transactions_since(clinic, height + 1)
+        assert SECRET.encode() not in b"".join(sent)
+        assert [b"steps" in raw for raw in sent if PUBLIC_SALT in raw] == [False]
+        height = clinic.linearize()
+        batcher.record(twins[0], {name: [(site.now, 2)] for name in ("steps", "Battery level")})
+    assert len(transactions_since(clinic, height + 1)) == 1, "known names keep their row whole"
+    assert [values(clinic, twin_id, "Battery level") for twin_id in twins] == [[1, 2], [1], [1]]
+    with refused(Code.BAD_REQUEST, "public must be a list of names"):
+        clinic.twins.batcher(public=True)
+
+
+def test_a_name_that_passed_a_batchers_check_gets_no_declaration(clinic, new_twin, monkeypatch):
+    async def nothing_refused(*_):
+        return {}
+
+    twin = new_twin("Stretcher")
+    height = clinic.submit(op.bind_series(twin, ["pulse"], BOTH)).height
+    monkeypatch.setattr(oversights, "private_names", nothing_refused)  # as before that binding
+    with refused(Code.PROPERTY_IS_PRIVATE), clinic.twins.batcher(public=["battery"]) as batcher:
+        batcher.record(twin, {"battery": [(clinic.now_us, 1)], "puls": [(clinic.now_us, SECRET)]})
+    assert values(clinic, twin, "battery") == [1]
+    assert SECRET.encode() not in b"".join(transactions_since(clinic, height))
 
 
 def test_a_time_that_a_private_series_has_is_a_warning_for_its_readers(site, clinic, twin):

@@ -83,7 +83,7 @@ WHOLE = {
         "max_rejected_mib": "6",
         "max_age_seconds": "2.5",
         "one_by_one": "true",
-        "public": "true",
+        "public": '["battery"]',
         "readers": '["all"]',
         "keep": '"10y"',
         "copies": "1",
@@ -116,6 +116,15 @@ def test_every_setting_can_be_given_by_the_environment_instead(tmp_path, monkeyp
     assert load(path) == expected
 
 
+def test_public_takes_names_or_false_but_not_true(tmp_path):
+    def public(value):
+        return loaded(tmp_path, f"{mapping('a')}\n[outbox]\npublic = {value}").outbox.public
+
+    assert (public('["Motor current"]'), public("false")) == (("Motor current",), ())
+    with pytest.raises(LedgerError, match=r'outbox.public: list the series .* \["battery"\]'):
+        public("true")
+
+
 def test_a_node_a_mirror_and_a_connector_each_take_only_their_variables(tmp_path, monkeypatch):
     monkeypatch.setenv("TWINLEDGER_LISTEN__", '{ client = "[::1]:1", peer = "[::1]:2" }')
     monkeypatch.setenv("TWINLEDGER_MIRROR__LISTEN", "127.0.0.1:3")
@@ -133,6 +142,8 @@ def test_a_node_a_mirror_and_a_connector_each_take_only_their_variables(tmp_path
         ("BROKER__SUBSCRIBE", "a/#"),
         ("READINGS__TOPIC", "b"),
         ("OUTBOX__READERS", ""),
+        ("OUTBOX__PUBLIC", "true"),
+        ("OUTBOX__PUBLIC", '["a//b"]'),
         ("OUTBOX__KEEP", ""),
         ("OUTBOX_READERS", '["all"]'),
     ],
