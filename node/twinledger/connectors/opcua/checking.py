@@ -8,8 +8,9 @@ from asyncua import ua
 from asyncua.ua.attribute_ids import AttributeIds
 
 from twinledger.client import Finding, Identity, Ledger, connect, operations
-from twinledger.client.internal.connection import redirected, warn
-from twinledger.client.internal.writing import declared_paths
+from twinledger.client.internal.connection import redirected, session_of, warn
+from twinledger.client.internal.reading import has_private_name
+from twinledger.client.internal.writing import declared_paths, has_private_series, private_among
 from twinledger.connectors.opcua.destinations import (
     UNITS,
     Destination,
@@ -23,9 +24,11 @@ from twinledger.connectors.opcua.settings import Settings
 from twinledger.connectors.opcua.subscription import Subscription
 from twinledger.connectors.opcua.values import change_of, lasting_error
 from twinledger.connectors.opcua.variables import Variable
+from twinledger.connectors.readings import Kind
 from twinledger.files import platform
 from twinledger.inputs.units import check_unit
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.ledger.untrusted import first_few
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.private.collections import is_custodian
@@ -148,6 +151,9 @@ async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str
 
     Returns:
         The ids of those twins, and the numbers of public and of private units.
+
+    Raises:
+        LedgerError: PROPERTY_IS_PRIVATE if a missing twin's id may be mistyped. Nothing was sent.
     """
     variables = [Variable(each) for each in settings.variables]
     async with open_session(settings.server) as session:
@@ -155,6 +161,7 @@ async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str
     async with connect(profile=settings.ledger.profile, identity=identity) as ledger:
         destinations = await look_up(ledger, variables)
         missing = sorted(_missing_twins(destinations))
+        await _refuse_doubtful_twins(ledger, settings, destinations)
         await resume(
             ledger, bare := [it for it in destinations if _lacks_unit(it) and not it.model]
         )
@@ -176,6 +183,52 @@ async def create_twins(settings: Settings, identity: Identity) -> tuple[list[str
             await ledger.submit(*batch, public=True)
         await _note_private(ledger, private)
     return missing, len(declared_units) + len(undeclared_units), sum(map(len, private.values()))
+
+
+async def _refuse_doubtful_twins(
+    ledger: Ledger, settings: Settings, destinations: Sequence[Destination]
+) -> None:
+    """Raises if a missing twin would publish a name that is private on another twin."""
+    missing, declared = _missing_twins(destinations), declared_paths(settings.outbox.public)
+    public = [
+        destination.variable
+        for destination in destinations
+        if destination.variable.twin in missing
+        and destination.variable.name not in declared
+        and _readers(settings, destination) is None
+    ]
+    names = {variable.name for variable in public}
+    namesakes = [destination for destination in destinations if destination.variable.name in names]
+    private_on = await _private_twin_by_name(ledger, settings, namesakes)
+    for variable in public:
+        if other := private_on.get(variable.name):
+            name, twin = path_name(variable.name), twin_name(variable.twin)
+            detail = (
+                f"{twin} does not exist, and {name} is private on {twin_name(other)}, so the id may"
+                " be mistyped; nothing was created"
+            )
+            step = (
+                f"Check the twin of {variable.label}. If it is right, give it readers, or list"
+                f" {name} in outbox.public to show it to every member for ever."
+            )
+            raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail, next_step=step)
+
+
+async def _private_twin_by_name(
+    ledger: Ledger, settings: Settings, destinations: Sequence[Destination]
+) -> dict[str, str]:
+    """Returns a twin for each name that is private, by the settings or on the ledger."""
+    session, variables = session_of(ledger), [target.variable for target in destinations]
+    series = {(source.twin, source.name) for source in variables if source.kind is Kind.SAMPLE}
+    private = set[tuple[str, str]]()
+    if series and await has_private_series(session):  # a private model counts too
+        private = await private_among(session, series, None)
+    for destination in destinations:
+        twin, variable = destination.twin, destination.variable
+        has_readers = _readers(settings, destination) is not None
+        if has_readers or (twin and has_private_name(twin, variable.name)):
+            private.add((variable.twin, variable.name))
+    return {name: twin_id for twin_id, name in sorted(private)}
 
 
 async def _note_private(ledger: Ledger, units: _PrivateUnits) -> None:

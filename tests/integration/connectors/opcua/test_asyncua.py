@@ -337,6 +337,36 @@ def test_only_a_declared_name_gets_a_public_unit_beside_private_data(site, plc, 
         assert [unit.path for unit in site.client().twins.get(name).properties] == units
 
 
+@pytest.mark.parametrize("private_by", ["settings", "series", "model", "property"])
+def test_no_twin_is_created_to_publish_a_name_that_is_private_on_another(
+    site, plc, tmp_path, private_by
+):
+    (machine, name), client = plc.machine(), site.client()
+    for label in ("pulse", "second"):
+        plc.variable(machine, label)
+    client.twins.create(name, model=f"Model{name}")
+    config = settings_file(tmp_path, site, plc.address, OPEN, name, "pulse")
+    make_public(config)
+    text, mistyped = config.read_text(), f"{name}x"
+    if private_by == "settings":
+        text += '\nreaders = ["member:insurer"]'
+    elif private_by == "series":
+        client.submit(operations.bind_series(name, ["pulse"], ["member:clinic"]))
+    elif private_by == "model":
+        client.models.make_private(f"Model{name}", ["member:clinic"])
+    else:
+        client.twins.update(name, set={"pulse": 1}, readers=["member:clinic"])
+    text += f'\n[[variables]]\nnode = "{node_text(f"{name}.second")}"'
+    config.write_text(f'{text}\ntwin = "{mistyped}"\nseries = "pulse"')
+    site.identity("clinic").save(key := tmp_path / "admin.key")
+    height = client.linearize()
+    refusal = command("opcua", config, "--create-twins", key)
+    assert (refusal.exit_code, client.linearize()) == (1, height)
+    assert f"{mistyped} does not exist, and pulse is private on {name}," in refusal.output
+    declare_public(config, "pulse")
+    assert "Created 1 twin." in command("opcua", config, "--create-twins", key).output
+
+
 def test_a_private_unit_reaches_only_those_who_are_named_for_it(site, plc, tmp_path):
     machine, name = plc.machine()
     heat = plc.variable(machine, "heat", 32.0, unit=FAHRENHEIT)
