@@ -129,6 +129,10 @@ class Refusals:
 
         return max(self._refused, key=weight, default=None)
 
+    def has_refused(self, node: RemoteNode) -> bool:
+        """Returns whether a node has answered with a final refusal."""
+        return node in self._refused
+
     def _agreeing(self, node: RemoteNode) -> list[RemoteNode]:
         """Returns the nodes that gave the same refusal as `node`, including itself."""
         return [other for other, each in self._refused.items() if _same(each, self._refused[node])]
