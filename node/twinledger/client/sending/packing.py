@@ -59,6 +59,11 @@ class Room(NamedTuple):
         """Returns how many transactions a cost fills."""
         return max(cost.size / self.size, cost.work / self.work)
 
+    def fits(self, cost: Cost, operations: int) -> bool:
+        """Returns whether `pack` would put so many operations of this cost into one transaction."""
+        is_small = cost.size <= min(self.size, PACKED_BYTES_MAX)
+        return is_small and cost.work <= self.work and operations <= self.operations
+
     def pack[Item](self, items: Iterable[tuple[str, Cost, Item]]) -> Iterator[list[Item]]:
         """Yields the items of each transaction, in order. One that is too large stands alone.
 

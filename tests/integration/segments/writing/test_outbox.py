@@ -106,6 +106,16 @@ def test_an_outbox_publishes_the_names_that_it_declares_and_no_other(
     assert SECRET.encode() not in b"".join(transactions_since(clinic, height))
 
 
+def test_more_new_series_than_a_twin_takes_are_set_aside_and_none_is_bound(
+    site, clinic, new_twin, deliver
+):
+    twin = new_twin("Stretcher")
+    readings = [Reading(twin, f"s{number}", site.now, 1) for number in range(1_100)]
+    status, _ = deliver(*readings, readers=INSURER, on_problem=str)
+    assert (status.rejected, readers(clinic, twin)) == (1_100, {})
+    assert Code.TOO_MANY_SERIES in {problem.code for problem in status.problems}
+
+
 def test_an_erasure_leaves_no_reading_or_digest_even_after_a_reopening(
     site, clinic, twin, path, deliver
 ):

@@ -2,6 +2,7 @@
 
 import asyncio
 from datetime import timedelta
+from itertools import batched
 
 import pytest
 
@@ -51,6 +52,7 @@ def test_a_call_with_a_bad_sample_or_reader_binds_nothing(site, clinic, twin):
         (Code.SERIES_ERASED, 1, 3, {"keep": "1d"}),
         (Code.BAD_REQUEST, 1, 0, {"keep": "5h"}),
         (Code.BAD_READERS, 1, 0, {"readers": ["identity:insurer/admn"]}),
+        (Code.BAD_REQUEST, 1, 0, {"readers": INSURER, "copies": 3}),
         (Code.BAD_SUBJECT, 1, 0, {"readers": ["insurer"]}),
     ]:
         with refused(code):
@@ -58,6 +60,50 @@ def test_a_call_with_a_bad_sample_or_reader_binds_nothing(site, clinic, twin):
                 twin, {"pulse": [(site.now - timedelta(age_days), value)]}, **options
             )
     assert not readers(clinic, twin)
+
+
+def test_a_batcher_with_more_copies_than_holders_binds_nothing(clinic, twin):
+    with (
+        refused(Code.BAD_REQUEST, "3 copies need as many members"),
+        clinic.twins.batcher(readers=INSURER, copies=3) as batcher,
+    ):
+        batcher.add(twin, "pulse", 1)
+    assert not readers(clinic, twin)
+
+
+@pytest.mark.parametrize(
+    ("writer", "bound", "new", "code"),
+    [
+        ("clinic", 1, 1_100, Code.TOO_MANY_SERIES),
+        ("clinic", 1_000, 50, Code.TOO_MANY_SERIES),
+        ("clinic", 100, 1_000, Code.TOO_MANY_SERIES),
+        ("maker/monitor", 1, 600, Code.ACCESS_DENIED),
+    ],
+)
+def test_a_flush_binds_nothing_for_a_twin_that_lacks_room(
+    site, clinic, new_twin, writer, bound, new, code
+):
+    crowded, other, named = new_twin("Stretcher"), new_twin("Stretcher"), [*BOTH, "member:maker"]
+    names = [f"s{number:04}" for number in range(bound + new)]
+    for part in batched(names[:bound], 250, strict=False):
+        clinic.submit(op.bind_series(crowded, part, named))
+    for twin_id in (crowded, other):
+        clinic.access.grant(twin_id, "identity:maker/monitor", [Permission.WRITE])
+    with refused(code) as caught, site.client(writer).twins.batcher(readers=named) as batcher:
+        batcher.record(crowded, {name: [(site.now, 1)] for name in names[bound - 1 :]})
+        batcher.add(other, "pulse", 2)
+    assert sorted(lost.series for lost in caught.value.unrecorded) == names[bound:]
+    assert len(readers(clinic, crowded)) == bound
+    assert (values(clinic, crowded, names[bound - 1]), values(clinic, other)) == ([1], [2])
+
+
+def test_the_bindings_of_wide_twins_share_a_transaction(site, clinic, new_twin):
+    twins, names = [new_twin("Stretcher") for _ in range(2)], [f"s{n}" for n in range(70)]
+    height = clinic.linearize()
+    with clinic.twins.batcher(readers=INSURER) as batcher:
+        for twin_id in twins:
+            batcher.record(twin_id, {name: [(site.now, 1)] for name in names})
+    assert len(transactions_since(clinic, height + 1)) == 2
 
 
 def test_a_writer_who_may_not_read_and_names_nobody_writes_to_the_readers(site, clinic, twin):
@@ -256,8 +302,19 @@ def test_a_batcher_goes_around_bad_samples_and_reads_only_changed_twins_again(
             batcher.add(twin_id, "pulse", 2)
         with refused(Code.TWIN_RETIRED):
             batcher.flush()
-    assert {each.twin_id for each in asked} == {twins[1]}
+    assert [each.twin_id for each in asked] == twins[1:]
     assert [values(clinic, each) for each in twins] == [[1, 2], [1]]
+
+
+def test_the_own_node_is_asked_first_again_after_it_has_reported_a_rejection(site, twin):
+    async def spared_after_a_rejection():
+        async with site.connect() as ledger:
+            with refused(Code.TWIN_EXISTS):
+                await ledger.submit(op.create_twin(twin))
+            session = session_of(ledger)
+            return [endpoint for endpoint in session.nodes.endpoints if session.spares(endpoint)]
+
+    assert asyncio.run(spared_after_a_rejection()) == []
 
 
 def test_a_transaction_ends_before_a_grant_and_can_be_settled_later(

@@ -3,7 +3,7 @@
 from collections import defaultdict, deque
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import aclosing
-from itertools import batched, groupby
+from itertools import batched, chain, groupby
 from typing import Final
 
 from twinledger.client.connection.failures import Rejected
@@ -13,7 +13,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import blind_rules
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.packing import Cost, Room, total
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.client.sending.write_terms import Binding, KnownTerms
 from twinledger.inputs.findings import Finding, Weight
@@ -27,6 +27,9 @@ _OPERATION_SERIES_MAX: Final = 64
 """The most series in one operation. They fit the smallest transaction."""
 _IDENTITY: Final = "identity:"
 _OF_READERS: Final = (Code.MEMBER_NOT_FOUND, Code.BAD_READERS, Code.READER_LEFT)
+_OF_ROOM: Final = (Code.TOO_MANY_SERIES, Code.ACCESS_DENIED)
+"""The rejections of a full twin. The terms foresee every other denial, but not that a mere writer
+has used up its share of the twin."""
 
 
 def bind_operations(needed: Mapping[Series, Binding]) -> list[Operation]:
@@ -59,6 +62,10 @@ def _for(message: BindSeries, series: Iterable[str]) -> Operation:
     return operation
 
 
+def _twin_of(operation: Operation) -> str:
+    return operation.bind_series.twin_id
+
+
 def _needs_less_work(rejection: Rejected) -> bool:
     """Returns whether smaller transactions may succeed. Only execution knows the work of legs."""
     return rejection.code is Code.TOO_MUCH_REPLACED
@@ -67,8 +74,8 @@ def _needs_less_work(rejection: Rejected) -> bool:
 class Binder:
     """Sends such operations.
 
-    A series that cannot be bound stops no other, unless it is strict. Then the bindings of a twin
-    share a transaction, so the ledger takes all or none, and a rejection is raised.
+    The bindings of a twin share a transaction, so a twin that lacks room for some gets none.
+    Otherwise a series that cannot be bound stops no other. If it is strict, a rejection is raised.
 
     Attributes:
         failures: Why a series was not bound.
@@ -94,23 +101,34 @@ class Binder:
             self._transactions.append(transaction)
 
     def _packed(self, operations: Iterable[Operation]) -> Iterator[list[Operation]]:
-        limits, mixed = self._writer.session.limits, list[Operation]()
+        """Yields transactions of whole twins. Only a twin that exceeds the limits is cut."""
+        limits = self._writer.session.limits
+        room = Room.of(limits, per_block=PER_BLOCK)
+        shared, shared_cost = list[Operation](), Cost(0, 0)
+        for own in self._by_twin(operations):
+            items = [(str(at), Cost.of(bind, limits), bind) for at, bind in enumerate(own)]
+            cost = total(item[1] for item in items)
+            if not room.fits(cost, len(own)):
+                yield from Room.of(limits).pack(items)
+            elif room.fits(together := total([shared_cost, cost]), len(shared) + len(own)):
+                shared, shared_cost = shared + own, together
+            else:
+                yield shared
+                shared, shared_cost = own, cost
+        if shared:
+            yield shared
 
-        def pack(room: Room, part: list[Operation]) -> Iterator[list[Operation]]:
-            return room.pack((str(at), Cost.of(it, limits), it) for at, it in enumerate(part))
-
-        for twin_id, group in groupby(operations, lambda it: it.bind_series.twin_id):
+    def _by_twin(self, operations: Iterable[Operation]) -> Iterator[list[Operation]]:
+        """Yields the operations of each twin, and fails those that no twin has room for."""
+        for twin_id, group in groupby(operations, _twin_of):
             own = [*group]
-            count = sum(len(each.bind_series.series) for each in own)
-            if not self._is_strict or len(own) == 1:
-                mixed += own
-            elif count <= SERIES_MAX:
-                yield from pack(Room.of(limits), own)
+            count = sum(len(bind.bind_series.series) for bind in own)
+            if count <= SERIES_MAX:
+                yield own
             else:
                 detail = f"{twin_id} would get {count:,} private ones, and may have {SERIES_MAX:,}"
                 step = "Spread them over several twins."
                 self._fail(own, LedgerError(Code.TOO_MANY_SERIES, detail, next_step=step))
-        yield from pack(Room.of(limits, per_block=PER_BLOCK), mixed)
 
     async def check_identities(self, named: Iterable[str] | None) -> None:
         """Refuses a mistyped reader, since the right one could never get these samples later."""
@@ -180,7 +198,23 @@ class Binder:
 
     def _divide(self, transaction: list[Operation], rejection: Rejected) -> None:
         self._is_searching = True
-        failed = transaction.pop(min(rejection.receipt.failed_operation or 0, len(transaction) - 1))
+        position = min(rejection.receipt.failed_operation or 0, len(transaction) - 1)
+        twin_id = _twin_of(transaction[position])
+        own = [bind for bind in transaction if _twin_of(bind) == twin_id]
+        others = [bind for bind in transaction if _twin_of(bind) != twin_id]
+        if rejection.code in _OF_ROOM:
+            self._transactions.appendleft(transaction)
+            waiting = chain.from_iterable(self._transactions)
+            self._fail((bind for bind in waiting if _twin_of(bind) == twin_id), rejection)
+        elif others and _needs_less_work(rejection):
+            self._transactions.appendleft(others)
+            self._transactions.append(own)
+        else:
+            self._take_out(transaction, position, rejection)
+
+    def _take_out(self, transaction: list[Operation], position: int, rejection: Rejected) -> None:
+        """Queues a transaction without its rejected operation, and divides or fails that."""
+        failed = transaction.pop(position)
         message, half = failed.bind_series, len(failed.bind_series.series) // 2
         self._transactions.appendleft(transaction)
         if transaction and _needs_less_work(rejection):

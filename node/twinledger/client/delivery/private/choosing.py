@@ -14,7 +14,12 @@ from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code
-from twinledger.twins.private.collections import collection_id
+from twinledger.twins.private.collections import (
+    EVERY_MEMBER,
+    collection_id,
+    is_custodian,
+    named_holders,
+)
 from twinledger.twins.series.totals import CALENDAR_END_US
 
 
@@ -72,6 +77,12 @@ class Chooser(NamedTuple):
 
     def new_binding(self, terms: SeriesTerms, new: Binding) -> Binding | Fault:
         """Completes the terms of the next binding, for a series without a current one."""
+        chosen = self._chosen(terms, new)
+        if isinstance(chosen, Fault):
+            return chosen
+        return _too_few_holders(chosen, self.privacy.copies) or chosen
+
+    def _chosen(self, terms: SeriesTerms, new: Binding) -> Binding | Fault:
         asked, latest = self.privacy, terms.latest
         is_decided = bool(self.seen_height and asked.readers and terms.manages)
         if terms.is_erased:  # or a nightly job would bring the erased samples back
@@ -122,6 +133,16 @@ def too_old(keep_days: int) -> Fault:
 def refusal_of(binding: Binding) -> Fault:
     """Returns the fault of a binding that has a `refusal`."""
     return Fault(Code.__members__.get(binding.refusal, Code.ACCESS_DENIED))
+
+
+def _too_few_holders(binding: Binding, copies: int) -> Fault | None:
+    """Returns the fault of a binding whose segments no node would stage, if its readers tell."""
+    if any(reader == EVERY_MEMBER or is_custodian(reader) for reader in binding.readers):
+        return None
+    if copies <= (holders := len(named_holders(binding.readers))):
+        return None
+    text = f": {copies} copies need as many members among the readers, and there are {holders}"
+    return Fault(Code.BAD_REQUEST, text, "Ask for fewer copies, or name more readers.")
 
 
 def _with_readers(new: Binding, readers: tuple[str, ...], keep_days: int) -> Binding:
