@@ -8,6 +8,8 @@ from tests.support.cli.commands import invoke
 from tests.support.exchange.fhir import NINE, bundle, observation, patient, write_ndjson
 from twinledger.client import Code, LedgerError
 
+pytestmark = pytest.mark.filterwarnings("ignore:the policy of")
+
 INSURER = ["member:insurer"]
 CONFIDENTIALITY = "http://terminology.hl7.org/CodeSystem/v3-Confidentiality"
 NARRATIVE = {"status": "generated", "div": "<div>Pulse of Augusta Lovelace</div>"}
@@ -67,7 +69,6 @@ def test_a_narrative_stays_with_the_own_member_unless_it_is_shared(site, clinic)
     assert [(it.count, "--share-narratives" in it.cause) for it in unnamed.refusals] == [(1, True)]
 
 
-@pytest.mark.filterwarnings("ignore:the policy of")
 def test_a_result_from_before_a_reader_was_added_needs_the_existing_terms(clinic):
     clinic.load(observation())
     twin_id = clinic.twins()["p1"].id
@@ -79,3 +80,56 @@ def test_a_result_from_before_a_reader_was_added_needs_the_existing_terms(clinic
     assert caught.value.code is Code.IMPORT_REFUSED
     clinic.load(late, readers=INSURER, existing_terms=True)
     assert clinic.samples() == [(8, 61), (9, 62)]
+
+
+def test_stored_labels_and_narratives_reach_a_new_member_only_if_they_are_named(site, clinic):
+    clinic.load(observation(meta=labelled("R"), text=NARRATIVE))
+    clinic.load(observation(status="amended"))  # the files keep the earlier version
+    twin_id = clinic.twins()["p1"].id
+    words = "twin", "share", twin_id, "file/results", "member:insurer"
+    words += "--profile", site.profile_file()
+    height = clinic.ledger.linearize()
+    assert "add --share-label R --share-narratives " in invoke(*words).output
+    assert "add --share-narratives " in invoke(*words, "--share-label", "R").output
+    assert "add --share-label R " in invoke(*words, "--share-narratives").output
+    assert clinic.ledger.linearize() == height
+    assert invoke(*words, "--share-label", "R", "--share-narratives").exit_code == 0
+    clinic.ledger.content.share(twin_id, "file/results", ["member:insurer:auditor"])
+
+
+@pytest.mark.parametrize(
+    "resources",
+    [
+        [observation(meta=labelled("V"))],
+        [observation(), patient(meta=labelled("V"))],
+        [bundle(observation()) | {"meta": labelled("V")}],
+    ],
+    ids=["own", "patient", "bundle"],
+)
+def test_a_label_keeps_stored_results_and_the_names_of_their_tests_back(clinic, resources):
+    clinic.load(*resources)
+    content, twin_id = clinic.ledger.content, clinic.twins()["p1"].id
+    for name in ("file/results", "file/results/0001.ndjson.gz", "reported/results"):
+        with pytest.raises(LedgerError, match="--share-label V"):
+            content.share(twin_id, name, INSURER)
+    content.share(twin_id, "file/results", ["member:clinic:auditor"])
+    content.share(twin_id, "file/results", INSURER, share_labels=["V"])
+
+
+def test_a_patients_narrative_keeps_only_its_own_file_back(clinic):
+    clinic.load(patient(text=NARRATIVE), observation())
+    content, twin_id = clinic.ledger.content, clinic.twins()["p1"].id
+    content.share(twin_id, "file/results", INSURER)
+    content.share(twin_id, "reported/details", INSURER)
+    with pytest.raises(LedgerError, match="--share-narratives"):
+        content.share(twin_id, "file/details", INSURER)
+
+
+def test_whoever_cannot_read_the_labels_cannot_share_the_results(clinic):
+    clinic.load(patient(meta=labelled("V")), readers=INSURER, share_labels=["V"])
+    clinic.load(observation())
+    content, twin_id = clinic.ledger.content, clinic.twins()["p1"].id
+    content.wait(twin_id)
+    content.unshare(twin_id, "details", ["member:clinic"])
+    with pytest.raises(LedgerError, match="cannot read details"):
+        content.share(twin_id, "file/results", ["member:maker"])

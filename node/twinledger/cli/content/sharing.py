@@ -56,15 +56,30 @@ twinledger twin share patient-3 pulse member:insurer --keep 1y --devnet D
     help="Keep a series' new samples so long: 30d, 10y, forever. `twin shorten` reaches old ones.",
 )
 @click.option("--make-private", is_flag=True, help="NAME is a series. Make it private, for good.")
+@click.option(
+    "--share-label",
+    "share_labels",
+    multiple=True,
+    metavar="CODE",
+    help="For FHIR: also share resources with this security label, such as R. Repeat it for more.",
+)
+@click.option(
+    "--share-narratives",
+    is_flag=True,
+    help="For FHIR: also share files with narratives, which can hold a patient's name.",
+)
 @rules_consent_option
 @dry_run_option
 @writing_options
 def share(
+    *,
     twin_id: str,
     name: str,
     readers: tuple[str, ...],
     keep: str | None,
     make_private: bool,
+    share_labels: tuple[str, ...],
+    share_narratives: bool,
     dry_run: bool,
     connection: Connection,
 ) -> None:
@@ -86,6 +101,8 @@ def share(
             None,
             keep=keep,
             make_private=make_private,
+            share_labels=share_labels,
+            share_narratives=share_narratives,
         )
         result = await _apply(ledger, changes, dry_run=dry_run)
         paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]

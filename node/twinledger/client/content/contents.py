@@ -336,6 +336,8 @@ class Contents:
         keep: str | timedelta | None = None,
         make_private: bool = False,
         ignore_rules: bool = False,
+        share_labels: Iterable[str] = (),
+        share_narratives: bool = False,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -346,14 +348,27 @@ class Contents:
         retention of those. With `make_private` the name is that of a series which need not be
         private yet; `ignore_rules` allows that although a rule reads it.
 
+        A further member gets stored FHIR resources only if `share_labels` has the codes of all
+        their security labels, and their narratives only with `share_narratives`.
+
         `authors` are all signers, if a sign-off demands several. With `dry_run` it changes nothing,
         and returns what `Ledger.simulate` would.
 
         Raises:
             LedgerError: as `Ledger.submit`; CONTENT_NOT_FOUND, CONTENT_ERASED.
         """
-        plan = partial(sharing, authors=len(authors), keep=keep, make_private=make_private)
-        changes = await plan(self, twin_id, name, readers, timeout_seconds)
+        changes = await sharing(
+            self,
+            twin_id,
+            name,
+            readers,
+            timeout_seconds,
+            authors=len(authors),
+            keep=keep,
+            make_private=make_private,
+            share_labels=share_labels,
+            share_narratives=share_narratives,
+        )
         with consenting(ignore_rules=ignore_rules):
             return await self._apply(changes, timeout_seconds, authors, dry_run)
 
@@ -596,6 +611,8 @@ async def sharing(
     authors: int = 1,
     keep: str | timedelta | None = None,
     make_private: bool = False,
+    share_labels: Iterable[str] = (),
+    share_narratives: bool = False,
 ) -> list[list[Operation]]:
     """Returns the transactions of `Contents.share`."""
     days = None if keep is None else keep_days(keep)
@@ -604,7 +621,19 @@ async def sharing(
     if selection.series.periods:
         state = await contents._reads.consortium(seconds, allow_uncertified=True)  # noqa: SLF001
         selection.series.note_members({each.name for each in state.consortium.members})
-    return selection.sharing(frozenset(readers), days, makes_private=make_private)
+    readers = frozenset(readers)
+    transactions = selection.sharing(readers, days, makes_private=make_private)
+    await fhir_guards.check_sharing(
+        contents._session,  # noqa: SLF001
+        contents._opener,  # noqa: SLF001
+        selection.twin,
+        name,
+        readers,
+        share_labels=frozenset(share_labels),
+        share_narratives=share_narratives,
+        seconds=seconds,
+    )
+    return transactions
 
 
 async def unsharing(

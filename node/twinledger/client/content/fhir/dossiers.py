@@ -11,6 +11,7 @@ from twinledger.client.records.twins import Twin
 from twinledger.exchange.fhir.json_text import json_text, parsed
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, kind_of
 from twinledger.exchange.fhir.results import Measure
+from twinledger.exchange.fhir.sensitive import labels_of
 from twinledger.ledger.errors import Code, LedgerError
 
 PREFIX: Final = "fhir-"
@@ -37,18 +38,22 @@ class Version(NamedTuple):
         revision: It counts that name's versions in all twins, from 1.
         resource: None if the Observation has moved to another twin.
         path: The file that has it; empty until it is stored.
+        bundle_labels: The security labels of the bundles that the resource came in.
     """
 
     name: str
     revision: int
     resource: Resource | None
     path: str = ""
+    bundle_labels: frozenset[str] = frozenset()
 
     def line(self) -> str:
         """Returns its JSON."""
         start = f'{{"name":{json_text(self.name)},"revision":{self.revision}'
         if self.resource is None:
             return f"{start}}}"
+        if self.bundle_labels:
+            start += f',"bundleLabels":{json_text(sorted(self.bundle_labels))}'
         url = json_text(self.resource.full_url)
         return f'{start},"fullUrl":{url},"resource":{self.resource.json}}}'
 
@@ -56,7 +61,13 @@ class Version(NamedTuple):
     def of(cls, line: dict[str, Any], path: str) -> "Version":
         """Reads its JSON."""
         resource = Resource.of(line["resource"], line["fullUrl"]) if "resource" in line else None
-        return cls(str(line["name"]), int(line["revision"]), resource, path)
+        labels = frozenset(map(str, line.get("bundleLabels", ())))
+        return cls(str(line["name"]), int(line["revision"]), resource, path, labels)
+
+    @property
+    def labels(self) -> set[str]:
+        """The security labels of the resource and of its bundles."""
+        return labels_of(self.resource) | self.bundle_labels if self.resource else set()
 
 
 class Dossier:
@@ -109,6 +120,16 @@ class Dossier:
     def resources(self) -> Iterator[Resource]:
         """Yields every version of every resource."""
         return filter(None, (it.resource for each in self.versions.values() for it in each))
+
+    def versions_in(self, folder: str) -> list[Version]:
+        """Returns all versions in the log of a folder."""
+        names = [name for name in self.versions if folder_of(kind_of(name)) == folder]
+        return [version for name in names for version in self.versions[name]]
+
+    def subject_labels(self) -> set[str]:
+        """Returns the security labels of the Patient or Device, which hold for its results too."""
+        newest = {version.name: version for version in self.versions_in(DETAILS)}
+        return {label for version in newest.values() for label in version.labels}
 
     def add(self, version: Version) -> None:
         """Adds a version to its log. An Observation that moves on at once is never stored here."""

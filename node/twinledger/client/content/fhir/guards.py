@@ -1,11 +1,15 @@
-"""Stops an erasure, a removal of readers or a retention that would miss stored FHIR resources."""
+"""Stops an erasure, a removal of readers or a retention that would miss stored FHIR resources.
+
+It also stops a new reader from getting what an import would have kept back.
+"""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final
 
+from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.content.fhir.dossiers import DETAILS, FOLDERS, PREFIX, RESULTS
+from twinledger.client.content.fhir.dossiers import DETAILS, FOLDERS, PREFIX, RESULTS, Dossier
 from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.content.fhir.register import Register
 from twinledger.client.content.fhir.remains import Search
@@ -16,8 +20,10 @@ from twinledger.client.content.series import TOP, series_named
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
+from twinledger.exchange.fhir.sensitive import without_narratives
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of
@@ -46,6 +52,72 @@ async def check_erasure(
         raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
     await search.run(twin, folders)
     search.conclude(twin.id)
+
+
+async def check_sharing(
+    session: Session,
+    opener: Opener,
+    twin: Twin,
+    name: str,
+    readers: Collection[str],
+    *,
+    share_labels: Collection[str],
+    share_narratives: bool,
+    seconds: float | None,
+) -> None:
+    """Raises BAD_REQUEST if a further member would get labelled resources or narratives unasked.
+
+    Labels also keep back the values that an import derives, such as the names of the tests. A
+    series needs no check, since its new readers get no stored sample.
+    """
+    for folder in FOLDERS:
+        contents = _newly_held(twin, name, folder, readers)
+        if not contents:
+            continue
+        dossier = Dossier(twin.id, twin, dict.fromkeys([DETAILS, folder]))
+        await dossier.read(session, opener.holders, seconds)
+        if dossier.unreadable:
+            detail = f"this identity cannot read {dossier.unreadable[0]} of {twin.id}"
+            step = "Share it as a reader of those, who can see their security labels."
+            raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+        labels = dossier.subject_labels()
+        labels.update(*(version.labels for version in dossier.versions_in(folder)))
+        shares_files = any(is_file(content.path) for content in contents)
+        has_narratives = shares_files and not share_narratives and _has_narratives(dossier, folder)
+        if (withheld := sorted(labels.difference(share_labels))) or has_narratives:
+            raise _sharing_error(f"{folder} of {twin.id}", withheld, has_narratives)
+
+
+def _newly_held(twin: Twin, name: str, folder: str, readers: Collection[str]) -> list[Content]:
+    """Returns an import's values and files below a name that readers bring to a further member."""
+    if not _reaches(twin, name, folder):
+        return []
+    imported = {content.path for content in records_named(twin, folder) if not content.erased}
+    return [
+        content
+        for content in records_named(twin, name)
+        if content.path in imported and holders_of(readers).difference(content.present_holders)
+    ]
+
+
+def _has_narratives(dossier: Dossier, folder: str) -> bool:
+    resources = [version.resource for version in dossier.versions_in(folder) if version.resource]
+    return any(without_narratives(resource) is not resource for resource in resources)
+
+
+def _sharing_error(subject: str, labels: list[str], has_narratives: bool) -> LedgerError:
+    parts = [f"the security label {label}" for label in labels]
+    options = [f"--share-label {label}" for label in labels]
+    if has_narratives:
+        parts.append("narratives, which can hold a name")
+        options.append("--share-narratives")
+    step = (
+        f"To give them to another member, add {' '.join(options)} (in Python: share_labels,"
+        " share_narratives)."
+    )
+    return LedgerError(
+        Code.BAD_REQUEST, f"the {subject} have {' and '.join(parts)}", next_step=step
+    )
 
 
 def check_unsharing(twin: Twin, name: str, readers: frozenset[str]) -> None:

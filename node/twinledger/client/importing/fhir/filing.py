@@ -23,6 +23,7 @@ from twinledger.client.importing.plan import OnConflict
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import OBSERVATION, Resource, Subject
 from twinledger.exchange.fhir.results import is_void
+from twinledger.exchange.fhir.sensitive import labels_of
 from twinledger.exchange.fhir.versions import Relation, differ_only_in_mentions, relation
 from twinledger.exchange.records import Fate, Item
 from twinledger.inputs.findings import Finding
@@ -184,7 +185,7 @@ class Filing:
     def _withheld(self, located: Located) -> str:
         """Returns why others may not get a resource. A subject's labels hold for its results."""
         entry, of_subject = located.entry, self._subject_labels(located.twin_id)
-        labels = self._withholding.labels(entry.resource, entry.labels)
+        labels = self._withholding.labels(labels_of(entry.resource) | entry.labels)
         if entry.resource.kind == OBSERVATION:
             labels |= of_subject
         else:
@@ -194,8 +195,7 @@ class Filing:
         return self._withholding.narrative_refusal(entry.resource)
 
     def _stored_subject_labels(self, twin_id: str) -> set[str]:
-        subjects = (it for it in self._dossiers[twin_id].present() if it.kind != OBSERVATION)
-        return {label for each in subjects for label in self._withholding.labels(each)}
+        return self._withholding.labels(self._dossiers[twin_id].subject_labels())
 
     def _is_erased(self, located: Located, others: Iterable[Dossier]) -> bool:
         """Returns whether a resource is an erased patient's, and no other twin has to lose it."""
@@ -240,7 +240,8 @@ class Filing:
             return Fate.CORRECTIONS
         if not is_new:
             return Fate.MERGED if is_repeated else Fate.PRESENT
-        self._dossiers[twin_id].add(Version(name, revision + 1, entry.resource))
+        version = Version(name, revision + 1, entry.resource, bundle_labels=entry.labels)
+        self._dossiers[twin_id].add(version)
         self._bases(twin_id).update(filter(None, [entry.resource.twin_base]))
         self._register.note(twin_id, _indexed(name, entry.resource))
         if entry.resource.kind != OBSERVATION and len(located.others) == 1:

@@ -1,12 +1,12 @@
 """Keeps labelled resources and narratives from other members, unless the user shares them."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final, NamedTuple, Self
 
 from twinledger.client.importing.plan import Choices
 from twinledger.exchange.fhir.reading import Entry
 from twinledger.exchange.fhir.resources import Resource, Subject
-from twinledger.exchange.fhir.sensitive import labels_of, without_narratives
+from twinledger.exchange.fhir.sensitive import without_narratives
 from twinledger.exchange.records import advising
 from twinledger.twins.content.rights import holders_of
 
@@ -38,11 +38,9 @@ class Withholding(NamedTuple):
         is_shared = bool(others) or choices.existing_terms  # a series may have further readers
         return cls(is_shared, frozenset(choices.share_labels), choices.share_narratives)
 
-    def labels(self, resource: Resource, of_bundles: Iterable[str] = ()) -> set[str]:
-        """Returns the security labels that keep a resource back."""
-        if not self.is_shared:
-            return set()
-        return labels_of(resource).union(of_bundles) - self.shared_labels
+    def labels(self, labels: set[str]) -> set[str]:
+        """Returns those of a resource's security labels that keep it back."""
+        return labels - self.shared_labels if self.is_shared else set()
 
     def stored(self, entry: Entry) -> Entry:
         """Returns an entry without its narratives, unless it needs them or they are shared."""
