@@ -1,5 +1,6 @@
 """Opens all gRPC channels of the SDK, and so decides which certificate a channel trusts."""
 
+import asyncio
 import os
 import ssl
 from dataclasses import dataclass
@@ -101,14 +102,15 @@ def open_channel(
     # Without a scheme, gRPC mistakes a host called "unix" or "ipv4" for one.
     target = f"dns:///{quote(address, safe=':')}"
     options = (*_OPTIONS, ("grpc.max_receive_message_length", answer_bytes_max))
+    loop = asyncio.get_running_loop()
     if certificate is None:
-        return noted(grpc.aio.insecure_channel(target, options=options))
+        return noted(grpc.aio.insecure_channel(target, options=options), loop)
     host = usual_host_name(certificate) or certificates.host_names(certificate)[0]
     name = ("grpc.ssl_target_name_override", host)
     presented = (own.key, to_pem(own.certificate)) if own else (None, None)
     # Always pass a root certificate: without one gRPC trusts every public authority.
     credentials = grpc.ssl_channel_credentials(to_pem(certificate), *presented)
-    return noted(grpc.aio.secure_channel(target, credentials, options=(*options, name)))
+    return noted(grpc.aio.secure_channel(target, credentials, options=(*options, name)), loop)
 
 
 async def is_connected(channel: grpc.aio.Channel) -> bool:

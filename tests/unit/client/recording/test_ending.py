@@ -161,6 +161,32 @@ def test_a_forked_child_does_not_wait_for_a_write_that_its_parent_has_begun(
     assert chain.recorded("pump-7") == chain.recorded("pump-8") == counting(5)
 
 
+@pytest.mark.parametrize("in_child", ["await begun", "await write()", "return"])
+def test_a_forked_child_that_goes_on_in_its_parents_event_loop_fails_and_names_the_fork(
+    node: FakeNode, chain: RecordingLedger, in_child: str
+) -> None:
+    program = f"""
+    from twinledger.client import operations
+
+    async def main():
+        async with connect(address, **options) as ledger:
+            write = lambda: ledger.submit(operations.record("pump-8", samples))
+            begun = asyncio.create_task(write())
+            await asyncio.sleep(0)
+            if os.fork() == 0:
+                signal.alarm(200)
+                {in_child}
+            await begun
+            _, status = await asyncio.to_thread(os.wait)
+            print(os.waitstatus_to_exitcode(status))
+    asyncio.run(main())
+    """
+    done = run(node, program)
+    assert (done.returncode, done.stdout) == (0, "1\n"), done.stderr
+    assert "was forked" in done.stderr
+    assert chain.recorded("pump-8") == counting(5)
+
+
 def test_a_forked_child_survives_dropping_an_inherited_channel(node: FakeNode) -> None:
     program = """
     import gc
