@@ -28,7 +28,7 @@ _POLLER: Final = "(_poll_wrapper)"
 """How the name of gRPC's thread ends. gRPC has no public way to ask whether it runs."""
 _INHERITED_LOOP: Final = (
     "twinledger: this process was forked while a client existed, and cannot run its parent's event"
-    " loop. Connect only after the fork, or start workers with multiprocessing's \"spawn\" or"
+    ' loop. Connect only after the fork, or start workers with multiprocessing\'s "spawn" or'
     ' "forkserver". A child that needs no client ends with os._exit.\n'
 )
 

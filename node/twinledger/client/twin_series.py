@@ -240,6 +240,8 @@ class TwinSeries:
         each full hour. It tries each transaction for `timeout_seconds`, and then stops. The other
         options are as in `record`, but it never begins an erased series again, and `public` is a
         list of the series to which that option applies. True is refused.
+
+        Make the first one in the main thread, unless the program handles SIGTERM itself.
         """
         limits = max_samples, max_age_seconds, timeout_seconds
         consent = Consent(allow_commands=allow_commands, ignore_rules=ignore_rules)

@@ -22,12 +22,21 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from twinledger.files import platform
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 
 SENDING_SECONDS_MAX: Final = 60.0
 _NOTICE_SECONDS: Final = 5.0
 """A supervisor may kill the program soon, so after this time it says what is at stake."""
 _DYING_SECONDS: Final = 1.0
+_HAS_SIGTERM: Final = platform.NAME != "Windows"
+"""Windows ends a process without running its handler."""
+_UNHANDLED: Final = (
+    "SIGTERM would lose the samples of this batcher, because only the main thread can handle it"
+)
+_HOW_TO_HANDLE: Final = (
+    "Make the first batcher in the main thread, or run this there:"
+    " signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))."
+)
 
 
 class OpenBatcher(NamedTuple):
@@ -63,7 +72,12 @@ class Program:
     _may_die: bool = False
 
     def watch(self) -> None:
-        """Installs the hooks. Only a call from the main thread can handle signals."""
+        """Installs the hooks.
+
+        Raises:
+            LedgerError: BAD_REQUEST if SIGTERM would end the program at once. Python lets only the
+                main thread install a handler.
+        """
         if not self._is_watched:
             self._is_watched = True
             # Only this hook runs before that of the thread pools. It is too late for it if the
@@ -75,6 +89,8 @@ class Program:
             for number in platform.termination_signals():
                 if signal.getsignal(number) is signal.SIG_DFL:
                     signal.signal(number, self._on_signal)
+        elif _HAS_SIGTERM and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
+            raise LedgerError(Code.BAD_REQUEST, _UNHANDLED, next_step=_HOW_TO_HANDLE)
 
     def forget(self) -> None:
         """Leaves all samples to the parent, in a forked child."""

@@ -86,6 +86,33 @@ def test_sigterm_ends_the_program_once_its_samples_are_sent(
     assert (done.stdout, chain.recorded()) == ("", counting(5))
 
 
+@pytest.mark.parametrize(
+    "remedy",
+    ["ledger.twins.batcher()", "signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))"],
+    ids=["batcher", "handler"],
+)
+def test_another_thread_gets_a_batcher_only_once_sigterm_is_handled(
+    node: FakeNode, chain: RecordingLedger, remedy: str
+) -> None:
+    program = f"""
+    from concurrent.futures import ThreadPoolExecutor
+
+    client = connect_sync(address, **options)
+    ledger = client.__enter__()
+    with ThreadPoolExecutor(1) as thread:
+        print(thread.submit(ledger.twins.batcher).exception(), flush=True)
+        {remedy}
+        batcher = thread.submit(ledger.twins.batcher, max_age_seconds=3600).result()
+    batcher.__enter__().record("pump-7", samples)
+    signal.raise_signal(signal.SIGTERM)
+    threading.Event().wait()
+    """
+    done = run(node, program)
+    assert done.returncode in (-signal.SIGTERM, 128 + signal.SIGTERM), done.stderr
+    assert "signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))" in done.stdout
+    assert chain.recorded() == counting(5)
+
+
 def test_a_programs_own_handler_stays(node: FakeNode, chain: RecordingLedger) -> None:
     program = """
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
