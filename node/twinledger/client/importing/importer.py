@@ -5,6 +5,7 @@ import os
 import threading
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import astuple, dataclass, replace
 from functools import partial
 from itertools import chain
@@ -107,9 +108,10 @@ class Importer:
                 plan.check()
             elif not plan.allow_commands and await self.history.may_command(0.0):
                 # A rule may have been accepted while the user read the plan.
-                (await self._with_firings(plan)).check()
+                with _consent_of(work.request):
+                    (await self._with_firings(plan)).check()
             # The plan was checked as a whole, so no correction may stop it half way.
-            with consenting(work.request.choices.public, True, work.request.choices.ignore_rules):
+            with _consent_of(work.request), consenting(allow_commands=True):
                 result = await self._send_quietly(plan, journal)
                 if work.request.standard and work.request.standard.has_second_pass:
                     return await self._second_pass(plan, result, journal)
@@ -194,7 +196,7 @@ class Importer:
 
     async def _compare(self, request: Request, mark: str) -> ImportPlan:
         planner = Planner(self.session, self.writer, self.reads, request, self.timeout_seconds)
-        with consenting(request.choices.public, ignore_rules=request.choices.ignore_rules):
+        with _consent_of(request):
             return await self._with_firings(await planner.plan(mark, self.progress))
 
     async def _with_firings(self, plan: ImportPlan) -> ImportPlan:
@@ -278,6 +280,14 @@ class Importer:
                 on_corrected=partial(delivery.note_recorded, "corrections"),
             )
             await corrector.run(map(Wanted, changes))
+
+
+def _consent_of(request: Request) -> AbstractContextManager[None]:
+    return consenting(
+        request.choices.public,
+        ignore_rules=request.choices.ignore_rules,
+        allow_implausible=request.staging.has_only_archives,
+    )
 
 
 def _check_options(staging: Staging, choices: Choices) -> None:

@@ -1,12 +1,16 @@
 """Reads the sources of an import, or finds all that their user must decide first."""
 
+import os
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 from twinledger.client.importing.staging import Staging
+from twinledger.client.sending.consent import consenting
+from twinledger.exchange.archive.reading import is_archive
 from twinledger.exchange.questions import ambiguity
 from twinledger.exchange.records import Record
 from twinledger.exchange.sources import OpenSource, opened_source
@@ -31,7 +35,9 @@ def read_sources(
     Raises:
         LedgerError: as `read_source`. FILE_AMBIGUOUS has the questions about all sources.
     """
-    with ExitStack() as copies:
+    sources = list(sources)
+    staging.has_only_archives = all(map(_is_archive, sources))
+    with ExitStack() as copies, consenting(allow_implausible=staging.has_only_archives):
         sensors, parts, renames = SensorNames(), SharedParts(), SensorRenames()
         checked: dict[CheckedSource, Options] = {}
         for each in sources:
@@ -58,6 +64,17 @@ def read_sources(
                 raise whole from None
         for note in renames.end():
             staging.add(note)
+
+
+def _is_archive(source: object) -> bool:
+    """A stream or a pipe is not looked into, because it can be read only once."""
+    if isinstance(source, SourceWithOptions):
+        source, _ = source
+    if not isinstance(source, str | os.PathLike):
+        return False
+    # `Path.is_dir` raises for a name that is too long.
+    is_on_disk = os.path.isdir(source) or os.path.isfile(source)  # noqa: PTH112, PTH113
+    return is_on_disk and is_archive(Path(source))
 
 
 def _until(

@@ -141,6 +141,8 @@ class Staging:
         units: The unit that each of them states. A file is listed once for each of its units.
         sample_count: The number of samples in the spool.
         first_runs: The beginning of the first few series that tables have.
+        has_only_archives: Whether all sources are archives. A ledger has held their values, so
+            implausible times and positions are carried over.
     """
 
     def __init__(self, limits: Limits, now_us: int, entries_max: int | None) -> None:
@@ -181,6 +183,7 @@ class Staging:
         self.refusals: Problems = Problems()
         self.remedies: Remedies = Remedies()
         self.first_runs: dict[tuple[str, str], SampleRun] = {}
+        self.has_only_archives: bool = False
 
     @property
     def item_count(self) -> int:
