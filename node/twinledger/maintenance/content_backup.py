@@ -10,7 +10,7 @@ backup need not be one of their readers.
 
 import os
 from contextlib import nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
@@ -31,6 +31,14 @@ PRIVATE: Final = "private"
 """The folder of a backup that holds its content."""
 _KEY: Final = "key"
 _SECRET_BYTES: Final = 32
+
+
+@dataclass(frozen=True, slots=True)
+class UnlockedContent:
+    """A backup that has content, and the secret of its keys; None in one of release 1.2.0."""
+
+    backup: Path
+    secret: bytes | None = field(repr=False)
 
 
 def has_content(backup: Path) -> bool:
@@ -82,21 +90,37 @@ def loss_warnings(settings: Configuration, backup: Path) -> list[str]:
     return [warning] if count else []
 
 
-def restore_content(backup: Path, settings: Configuration, ask: AskPassphrase) -> int:
-    """Gives a stopped node the content that it lacks; returns the number of those items.
+def check_passphrase(backup: Path, passphrase: bytes) -> None:
+    """Raises KEY_LOCKED if a backup has another passphrase."""
+    if is_encrypted(backup):
+        _read_secret(backup, passphrase)
+
+
+def unlock_content(backup: Path, ask: AskPassphrase) -> UnlockedContent:
+    """Opens a backup's content. Call it before anything else is restored, since it may refuse.
 
     Raises:
-        LedgerError: CONFIG_INVALID, DATA_IN_USE, KEY_LOCKED; BACKUP_INVALID, also after all that
-            can be read of a damaged backup was restored.
-        StorageFailure: a disk refused.
+        LedgerError: KEY_LOCKED; BACKUP_INVALID if the backup has no content.
     """
     if not has_content(backup):
         raise backup_invalid(f"{backup} has no private content")
+    secret = _read_secret(backup, ask(backup / PRIVATE)) if is_encrypted(backup) else None
+    return UnlockedContent(backup, secret)
+
+
+def restore_content(content: UnlockedContent, settings: Configuration) -> int:
+    """Gives a stopped node the content that it lacks; returns the number of those items.
+
+    Raises:
+        LedgerError: CONFIG_INVALID, DATA_IN_USE; BACKUP_INVALID, also after all that can be read of
+            a damaged backup was restored.
+        StorageFailure: a disk refused.
+    """
+    backup, secret = content.backup, content.secret
     data = settings.node.data_dir
     lock = held(data) if paths.is_dir(data / "log") else nullcontext()
     with lock, as_storage_failure("restore the content"):
         store = _store(settings, backup)
-        secret = _read_secret(backup, ask(backup / PRIVATE)) if is_encrypted(backup) else None
         saved = _folders(backup, secret)
         count = copying.restore(saved, store)
         if unreadable := copying.unreadable_keys(saved):

@@ -263,7 +263,8 @@ def test_no_backup_shows_a_value_or_its_key_in_clear_nor_does_its_restored_folde
         until(lambda: states(author, twin_id) == {AUTHOR: "destroyed", READER: "destroyed"})
     holders.devnet.down()
     for name in ("live", "offline"):
-        answer("node", "restore", out / name, "--id", "other", "--dir", out / f"{name}-data")
+        new = ("--id", "other", "--dir", out / f"{name}-data", "--no-content")
+        answer("node", "restore", out / name, *new)
         answer("node", "audit", out / f"{name}-data")
     answer("node", "audit", holders.folder(READER) / "data")
     assert len(keys) == 2

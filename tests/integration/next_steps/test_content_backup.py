@@ -5,7 +5,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.support.cli.user import User, until
+from tests.support.nodes.single_node import free_address
 from twinledger.ledger.catalogue.steps import Step
+
+UP = "the node is up"
 
 
 def keys_in(folder: Path) -> int:
@@ -65,3 +68,40 @@ def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
     assert len([*Path("saved/private/content-keys").glob("??/*/*.key")]) == 1
     user.type("devnet", "down", *at)
     assert "seals that were checked: 2" in user.type("node", "audit", node / "data")
+
+
+def test_a_recovery_from_a_backup_brings_its_content_back_or_is_refused(
+    start_devnet: Callable[..., Path],
+):
+    devnet, user = start_devnet(1), User(TWINLEDGER_PASSPHRASE="open sesame")
+    access, key = ("--devnet", devnet), ("--key", devnet / "keys/utility.admin.key")
+    user.type("twin", "create", "pump-7", *access)
+    user.type("twin", "set", "pump-7", "price=4217", "--for", "member:utility", *access)
+    user.type("twin", "get", "pump-7", *access)  # it waits for the certificate
+    user.type("node", "backup", "--node", "utility-1", "saved", *access)
+    user.type("devnet", "down", "--dir", devnet)
+    shutil.rmtree(devnet / "nodes/utility-1")
+
+    recover, data = ("consortium", "recover"), ("--data", "saved")
+    node = ("--member", "utility", "--node", "utility-2")
+    addresses = ("--peer-address", free_address(), "--client-address", free_address())
+    user.type("consortium", "join", "init", "new", *node, *addresses, *key)
+    user.type(*recover, "statement", *data, *key, "--out", "stated")
+    parts = ("--statement", "stated", "--join", "new/join.json")
+    user.type(*recover, "draft", "recovery", *data, *parts)
+    user.type(*recover, "sign", "recovery", *key)
+    user.type(*recover, "profile", "recovery", "--out", "recovered", *key)
+    apply = (*recover, "apply", "recovery", "--genesis", "saved/genesis.json", *data, "--dir")
+
+    user.fail("add --content saved", *apply, "new")
+    User().fail("KEY_LOCKED", *apply, "new", "--content", "saved")
+    shutil.copytree("new", "bare")
+    warning = user.type(*apply, "bare", "--no-content")
+    assert keys_in(Path("bare")) == 0
+    user.follow(Step.RESTORE_CONTENT, warning, backup="saved")
+    assert keys_in(Path("bare")) == 1
+
+    applied = user.type(*apply, "new", "--content", "saved")
+    with user.follow_until(Step.RUN_NODE, applied, UP):
+        read = ("twin", "get", "pump-7", "--profile", "recovered")
+        until(lambda: "4217" in user.attempt(*read).output, "the restored value")

@@ -430,7 +430,7 @@ def test_what_the_release_left_open_under_protocol_2_goes_on(site, user, answers
 
 def test_backups_are_restored_and_extended(site, user, answers):
     user.run("""
-        node restore first-backup --id utility-2 --dir restored/first
+        node restore first-backup --id utility-2 --dir restored/first --no-content
         node audit restored/first
         twin create after-the-upgrade
         node backup --node utility-1 backup

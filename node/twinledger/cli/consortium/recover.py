@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from twinledger.cli.nodes.backup import doubt_warnings
+from twinledger.cli.nodes.backup import doubt_warnings, refuse_to_drop_content, restored_text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import storage_errors
@@ -51,6 +51,7 @@ twinledger consortium recover draft recovery.json --config utility-1/node.toml \
 twinledger consortium recover sign recovery.json --key utility.admin.key
 twinledger consortium recover apply recovery.json --dir utility --genesis genesis.json
 """
+_REPEAT_ERASURES = "Once it runs, repeat every erasure and unsharing that was in a lost block."
 _CONFIG = click.option("--config", type=FILE, help="The survivor's node.toml. It must be down.")
 _DATA = click.option("--data", type=DIRECTORY, help="Instead of --config: a backup.")
 
@@ -193,12 +194,22 @@ twinledger consortium recover apply recovery.json --dir utility --genesis genesi
 @click.option("--dir", "folder", type=DIRECTORY, required=True, help="The folder from `join init`.")
 @click.option("--genesis", type=FILE, required=True, help="The genesis file.")
 @click.option("--data", type=DIRECTORY, help="A survivor's data folder, or a backup; only read.")
+@click.option(
+    "--content",
+    type=DIRECTORY,
+    metavar="BACKUP",
+    help="Your member's own backup. The node gets its private values, files and series.",
+)
+@click.option("--no-content", is_flag=True, help="Go without those of the backup in --data.")
 @listen_options
 def apply(
+    *,
     file: Path,
     folder: Path,
     genesis: Path,
     data: Path | None,
+    content: Path | None,
+    no_content: bool,
     listen_client: str | None,
     listen_peer: str | None,
 ) -> None:
@@ -208,26 +219,43 @@ def apply(
     restart. At least one node needs a folder that reaches that point; the others catch up from that
     node.
     """
+    from twinledger.maintenance.content_backup import restore_content, unlock_content
     from twinledger.maintenance.recovery import make_folder
     from twinledger.node.configuration import load
 
+    if content and no_content:
+        raise click.UsageError("use --content or --no-content, not both")
+    if data and not (content or no_content):
+        refuse_to_drop_content(data, f"--content {data}")
     recovery = read_recovery(file)
     with storage_errors():
+        unlocked = unlock_content(content, ask_passphrase) if content else None
         fresh = make_folder(recovery, folder, genesis, data, (listen_client, listen_peer))
-    state = load(fresh.config).content.folder.parent
-    warning = (
-        "The fresh node has no private values, files or series. If your member's old node has the "
-        f"folders content and content-keys, move both into {state} before the first start. What no "
-        "member moves is lost (docs/operations/content.md). Afterwards, repeat every erasure "
-        "and unsharing that was in a lost block."
-    )
+        count = restore_content(unlocked, load(fresh.config)) if unlocked else None
+    warning = _no_content_warning(fresh.config) if count is None else _REPEAT_ERASURES
     if wants_json():
         made = {"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height}
-        print_json(made | warnings_json([warning]))
-    else:
-        print_warnings([warning])
-        click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
-        click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=fresh.config)}")
+        restored = {} if count is None else {"content_items": count}
+        print_json(made | restored | warnings_json([warning]))
+        return
+    print_warnings([warning])
+    click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
+    if count is not None:
+        click.echo(restored_text(count))
+    click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=fresh.config)}")
+
+
+def _no_content_warning(config: Path) -> str:
+    from twinledger.node.configuration import load
+
+    state = load(config).content.folder.parent
+    restore = Step.RESTORE_CONTENT.inline(node_toml=config)
+    return (
+        "The fresh node has no private values, files or series. If your member's old node has the "
+        f"folders content and content-keys, move both into {state} before the first start. Or "
+        f"restore them from your member's backup: {restore}. What no member moves or restores is "
+        f"lost (docs/operations/content.md). {_REPEAT_ERASURES}"
+    )
 
 
 @recover.command(example="twinledger consortium recover profile recovery.json --out profile.toml")

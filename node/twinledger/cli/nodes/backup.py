@@ -66,6 +66,21 @@ class _ContentSource(NamedTuple):
     passphrase: bytes
 
 
+class _Result(NamedTuple):
+    """What a backup holds now, by the names that `--json` prints.
+
+    Attributes:
+        current: Whether the node had the newest block; None for a stopped node.
+        content_items: None if no content was saved.
+    """
+
+    backup: Path
+    height: int
+    current: bool | None
+    certified_at_us: int | None
+    content_items: int | None
+
+
 @exampled_command(
     example="""
 twinledger node backup node/data backup
@@ -114,8 +129,6 @@ def backup(
     is 1. A stopped node cannot tell whether the ledger has gone on.
     """
     from twinledger.maintenance.backup import write_backup
-    from twinledger.maintenance.backup_folder import BackupFolder
-    from twinledger.maintenance.content_backup import PRIVATE, has_content, node_has_content
     from twinledger.maintenance.live_backup import back_up_running
 
     if len(paths) != (1 if name else 2):
@@ -127,44 +140,26 @@ def backup(
         source = None
         if not no_content:
             local = _settings_in_devnet(name, devnet, profile) if name else _settings_of(paths[0])
-            source = _content_source(content, local, out)
-        if source:
-            _require_same_node(source.settings.node.id, local.node.id if local else name)
-        # Settings whose folders are empty may be another node's, or their disk not mounted.
-        finds_content = source and (node_has_content(source.settings) or has_content(out))
-        refuse_holder = not (no_content or finds_content)
+            source = _content_source(content, local, name, out)
+        refuse_holder = not (no_content or _finds_content(source, out))
         if name is None:
             height = write_backup(paths[0], out, refuse_holder=refuse_holder)
         else:
             trusted, caller = find_trusted(devnet, profile), find_caller(devnet, profile, key, name)
             height = back_up_running(name, trusted, caller, out, refuse_holder=refuse_holder)
-        saved = BackupFolder(out)
-        warnings = [] if saved.ends_certified else [_NOT_CERTIFIED]
-        is_current = None if name is None else not saved.doubt
-        warnings += doubt_warnings(out, _WHAT_TO_DO)
-        about = {"current": is_current, "certified_at_us": saved.certified_at_us}
         # After the blocks, so that it has all that they commit to.
-        count, of_content = _back_up_content(source, out)
-        about |= {} if count is None else {"content_items": count}
-        warnings += of_content
-    if wants_json():
-        print_json({"backup": out, "height": height} | about | warnings_json(warnings))
-    else:
-        print_warnings(warnings)
-        click.echo(f"{out} holds the chain up to height {height}.")
-        if name is None:
-            click.echo(f"{_age_text(saved.certified_at_us)}The ledger may have gone on since.")
-        if count is not None:
-            items, command = plural(count, "item"), next_command(Step.RESTORE_CONTENT, backup=out)
-            click.echo(_CONTENT_SAVED.format(folder=out / PRIVATE, items=items, command=command))
-    if is_current is False and not allow_behind:
+        content_items = _back_up_content(source, out)
+        result = _result_of(out, height, content_items, is_running=name is not None)
+        warnings = _chain_warnings(out) + _content_warnings(source, out)
+    _print_backup(result, warnings)
+    if result.current is False and not allow_behind:
         click.get_current_context().exit(1)
 
 
-def _require_same_node(of_content: str, backed_up: str | None) -> None:
+def _require_same_node(of_content: str, node: str | None) -> None:
     """Refuses the content of another node. A node that is named by its address passes."""
-    if backed_up and ":" not in backed_up and backed_up != of_content:
-        raise click.UsageError(f"--content has the settings of {of_content}, not of {backed_up}")
+    if node and ":" not in node and node != of_content:
+        raise click.UsageError(f"--content has the settings of {of_content}, not of {node}")
 
 
 def _settings_of(data_dir: Path) -> "Configuration | None":
@@ -187,13 +182,14 @@ def _settings_in_devnet(
 
 
 def _content_source(
-    named: Path | None, local: "Configuration | None", out: Path
+    named: Path | None, local: "Configuration | None", node: str | None, out: Path
 ) -> _ContentSource | None:
     """Returns what is needed to save the node's content; None if this machine shows none.
 
     Args:
         named: The settings file that the user named.
         local: The settings that were found without it.
+        node: The id or address of the node, if it runs.
         out: The backup.
     """
     from twinledger.maintenance.backup_folder import lacks_content
@@ -201,7 +197,9 @@ def _content_source(
     from twinledger.node.configuration import load
 
     if named is not None:
-        return _ContentSource(load(named), _passphrase(out))
+        settings = load(named)
+        _require_same_node(settings.node.id, local.node.id if local else node)
+        return _ContentSource(settings, _passphrase(out))
     if local is not None and (has_content(out) or node_has_content(local)):
         return _ContentSource(local, _passphrase(out))
     if has_content(out):
@@ -210,7 +208,7 @@ def _content_source(
 
 
 def _passphrase(out: Path) -> bytes:
-    from twinledger.maintenance.content_backup import PRIVATE, is_encrypted
+    from twinledger.maintenance.content_backup import PRIVATE, check_passphrase, is_encrypted
 
     private = out / PRIVATE
     try:
@@ -222,17 +220,64 @@ def _passphrase(out: Path) -> bytes:
     if passphrase is None:
         detail = "there is no passphrase to encrypt them with"
         raise LedgerError(Code.BACKUP_LACKS_CONTENT, detail, next_step=_HOW_TO_ENCRYPT)
+    check_passphrase(out, passphrase)  # before the node sends its blocks and notes a backup
     return passphrase
 
 
-def _back_up_content(source: _ContentSource | None, out: Path) -> tuple[int | None, list[str]]:
-    """Returns the number of items in the backup, if content was saved, and warnings."""
-    from twinledger.maintenance.content_backup import back_up_content, has_content, loss_warnings
+def _finds_content(source: _ContentSource | None, out: Path) -> bool:
+    """Settings whose folders are empty may be another node's, or their disk not mounted."""
+    from twinledger.maintenance.content_backup import has_content, node_has_content
+
+    return source is not None and (node_has_content(source.settings) or has_content(out))
+
+
+def _back_up_content(source: _ContentSource | None, out: Path) -> int | None:
+    """Returns the number of items in the backup; None if no content was saved."""
+    from twinledger.maintenance.content_backup import back_up_content
+
+    return back_up_content(source.settings, out, source.passphrase) if source else None
+
+
+def _result_of(out: Path, height: int, content_items: int | None, *, is_running: bool) -> _Result:
+    from twinledger.maintenance.backup_folder import BackupFolder
+
+    saved = BackupFolder(out)
+    is_current = not saved.doubt if is_running else None
+    return _Result(out, height, is_current, saved.certified_at_us, content_items)
+
+
+def _chain_warnings(out: Path) -> list[str]:
+    from twinledger.maintenance.backup_folder import BackupFolder
+
+    warnings = [] if BackupFolder(out).ends_certified else [_NOT_CERTIFIED]
+    return warnings + doubt_warnings(out, _WHAT_TO_DO)
+
+
+def _content_warnings(source: _ContentSource | None, out: Path) -> list[str]:
+    from twinledger.maintenance.content_backup import has_content, loss_warnings
 
     if source is None:
-        return None, [_CONTENT_LEFT] if has_content(out) else []
-    count = back_up_content(source.settings, out, source.passphrase)
-    return count, loss_warnings(source.settings, out)
+        return [_CONTENT_LEFT] if has_content(out) else []
+    return loss_warnings(source.settings, out)
+
+
+def _print_backup(result: _Result, warnings: list[str]) -> None:
+    from twinledger.maintenance.content_backup import PRIVATE
+
+    if wants_json():
+        fields = result._asdict()
+        if result.content_items is None:
+            del fields["content_items"]
+        print_json(fields | warnings_json(warnings))
+        return
+    print_warnings(warnings)
+    click.echo(f"{result.backup} holds the chain up to height {result.height}.")
+    if result.current is None:
+        click.echo(f"{_age_text(result.certified_at_us)}The ledger may have gone on since.")
+    if result.content_items is not None:
+        folder, items = result.backup / PRIVATE, plural(result.content_items, "item")
+        command = next_command(Step.RESTORE_CONTENT, backup=result.backup)
+        click.echo(_CONTENT_SAVED.format(folder=folder, items=items, command=command))
 
 
 def doubt_warnings(folder: Path, advice: str = "Look for a newer backup.") -> list[str]:
@@ -249,7 +294,7 @@ def _age_text(certified_at_us: int | None) -> str:
 
 @exampled_command(
     example="""
-twinledger node restore backup --id utility-2 --dir node-2/data
+twinledger node restore backup --id utility-2 --dir node-2/data --no-content
 twinledger node restore backup --content node-2/node.toml
 """
 )
@@ -260,44 +305,81 @@ twinledger node restore backup --content node-2/node.toml
     "--content",
     type=FILE,
     metavar="NODE_TOML",
-    help="Instead, give this stopped node the private values, files and series that it lacks.",
+    help="Give this stopped node the private values, files and series that it lacks.",
 )
-def restore(source: Path, node_id: str | None, folder: Path | None, content: Path | None) -> None:
+@click.option("--no-content", is_flag=True, help="Make the data folder without those.")
+def restore(
+    source: Path, node_id: str | None, folder: Path | None, content: Path | None, no_content: bool
+) -> None:
     """Makes a new node's data folder from a backup.
 
     The folder can be audited at once. Its node votes only once it is on the ledger under its new
     id, and never signs. After the loss of all nodes, see docs/operations/backup.md instead.
+
+    Private content is not in a data folder. If the backup has some, add --content for a node of
+    the same member, or else --no-content. --content alone restores nothing but the content.
     """
-    from twinledger.maintenance.backup import restore_backup
-    from twinledger.maintenance.backup_folder import BackupFolder
+    if content and no_content:
+        raise click.UsageError("use --content or --no-content, not both")
+    if node_id is not None and folder is not None:
+        if not (content or no_content):
+            refuse_to_drop_content(source, "--content NODE_TOML")
+        _restore_node(source, NodeId(node_id), folder, content)
+    elif content is not None and node_id is None and folder is None:
+        _restore_content(source, content)
+    else:
+        raise click.UsageError("give both --id and --dir, or only --content")
+
+
+def refuse_to_drop_content(source: Path, option: str) -> None:
+    """Raises BAD_REQUEST if a backup has content. Only the user knows whose backup it is."""
     from twinledger.maintenance.content_backup import has_content
 
-    if content is not None and node_id is None and folder is None:
-        _restore_content(source, content)
-        return
-    if content is not None or node_id is None or folder is None:
-        raise click.UsageError("give both --id and --dir, or only --content")
-    with storage_errors():
-        certified_at_us, warnings = BackupFolder(source).certified_at_us, doubt_warnings(source)
-        height = restore_backup(source, folder, NodeId(node_id))
-    audit = next_command(Step.AUDIT, data_folder=folder)
-    made = {"data_dir": folder, "node_id": node_id, "height": height}
-    if wants_json():
-        print_json(made | {"certified_at_us": certified_at_us} | warnings_json(warnings))
-    else:
-        print_warnings(warnings)
-        click.echo(
-            f"Made {folder} up to height {height}. {_age_text(certified_at_us)}Next: {audit}"
+    if has_content(source):
+        raise LedgerError(
+            Code.BAD_REQUEST,
+            f"{source} has private values, files or series, which the new node would lack",
+            next_step=f"Nothing was made. If the backup is your member's, add {option}. To go"
+            " without them, add --no-content.",
         )
-        if has_content(source):
-            command = next_command(Step.RESTORE_CONTENT, backup=source)
-            click.echo(f"A data folder has no private content. To give it to a node: {command}")
+
+
+def restored_text(count: int) -> str:
+    """Returns what to tell the user once content is restored."""
+    return _CONTENT_RESTORED.format(items=plural(count, "item"))
+
+
+def _restore_node(source: Path, node_id: NodeId, folder: Path, config: Path | None) -> None:
+    from twinledger.maintenance.backup import restore_backup
+    from twinledger.maintenance.backup_folder import BackupFolder
+    from twinledger.maintenance.content_backup import restore_content, unlock_content
+    from twinledger.node.configuration import load
+
+    settings = load(config) if config else None
+    if settings:
+        _require_same_node(settings.node.id, node_id)
+    with storage_errors():
+        content = unlock_content(source, ask_passphrase) if settings else None
+        certified_at_us, warnings = BackupFolder(source).certified_at_us, doubt_warnings(source)
+        height = restore_backup(source, folder, node_id)
+        count = restore_content(content, settings) if content and settings else None
+    if wants_json():
+        made = {"data_dir": folder, "node_id": node_id, "height": height}
+        restored = {} if count is None else {"content_items": count}
+        print_json(made | {"certified_at_us": certified_at_us} | restored | warnings_json(warnings))
+        return
+    print_warnings(warnings)
+    audit = next_command(Step.AUDIT, data_folder=folder)
+    click.echo(f"Made {folder} up to height {height}. {_age_text(certified_at_us)}Next: {audit}")
+    if count is not None:
+        click.echo(restored_text(count))
 
 
 def _restore_content(source: Path, config: Path) -> None:
-    from twinledger.maintenance.content_backup import restore_content
+    from twinledger.maintenance.content_backup import restore_content, unlock_content
     from twinledger.node.configuration import load
 
+    settings = load(config)
     with storage_errors():
-        count = restore_content(source, load(config), ask_passphrase)
-    print_answer({"content_items": count}, _CONTENT_RESTORED.format(items=plural(count, "item")))
+        count = restore_content(unlock_content(source, ask_passphrase), settings)
+    print_answer({"content_items": count}, restored_text(count))
