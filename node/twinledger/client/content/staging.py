@@ -160,6 +160,15 @@ def _unreadable(subject: object, error: OSError) -> LedgerError:
     return LedgerError(Code.BAD_REQUEST, f"cannot read {subject}: {error.strerror}")
 
 
+def _telling_failure(failures: Sequence[LedgerError]) -> LedgerError:
+    """Returns a node's refusal or, if no node answered, an error that names the rule."""
+    failure = min(failures, key=lambda each: each.code is Code.CONNECTION_LOST)
+    if failure.code is not Code.CONNECTION_LOST:
+        return failure
+    step = "Private values and files go only to your own member's node. Repeat this when it is up."
+    return LedgerError(failure.code, failure.detail, next_step=step)
+
+
 def _changed(path: str) -> LedgerError:
     return LedgerError(Code.CONTENT_MISMATCH, f"the source of {path} changed while it was read")
 
@@ -417,7 +426,7 @@ class _Upload:
                 failures.append(failure)
             else:
                 if not await self._patience.pause(failures):
-                    raise min(failures, key=lambda each: each.code is Code.CONNECTION_LOST)
+                    raise _telling_failure(failures)
 
     async def _own_nodes(self) -> list[RemoteNode]:
         nodes = self._holders.nodes(())

@@ -83,5 +83,9 @@ def _refusal(twin_path: TwinPath, status: int) -> LedgerError:
             return LedgerError(Code.SERIES_IS_PRIVATE, f"{path.removeprefix(SERIES)} of {twin_id}")
         case pb.PATH_STATUS_NEW:
             return LedgerError(Code.PROPERTY_IS_PRIVATE, f"{name} of {twin_id} {NEW_NAME}")
-    detail = f"{name} of {twin_id} has a name that is or was private. {HOW_TO_PUBLISH}"
+    detail = f"{name} of {twin_id} has a name that is or was private. "
+    if not path.startswith(SERIES):
+        detail += "If that property is still private, only your own member's node takes a value. "
+        detail += "Otherwise: "
+    detail += HOW_TO_PUBLISH
     return LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
