@@ -51,11 +51,9 @@ func plainValuesOf(operations []*pb.Operation, isDeclared bool) plainValues {
 		if isDeclared && operation.GetRecord() == nil {
 			return
 		}
-		for _, path := range pathsOf(operation) {
-			if !declared[path] {
-				path.newModel, path.isCreated = newModels[path.twin]
-				values.paths, values.operations = append(values.paths, path), append(values.operations, index)
-			}
+		for _, path := range pathsOf(operation, declared) {
+			path.newModel, path.isCreated = newModels[path.twin]
+			values.paths, values.operations = append(values.paths, path), append(values.operations, index)
 		}
 	}
 	for index, operation := range operations {
@@ -73,12 +71,17 @@ func plainValuesOf(operations []*pb.Operation, isDeclared bool) plainValues {
 	return values
 }
 
-// pathsOf returns the paths to which an operation sends values. Even the withdrawal of a sample carries some.
-func pathsOf(operation *pb.Operation) (paths []twinPath) {
+// pathsOf returns the paths to which an operation sends values, apart from declared properties.
+// Even the withdrawal of a sample carries some.
+func pathsOf(operation *pb.Operation, declared map[twinPath]bool) (paths []twinPath) {
 	add := func(twin, path string) { paths = append(paths, twinPath{twin: twin, path: path}) }
 	for _, change := range carrierOf(operation).GetChanges() {
-		if !change.GetDelete() {
-			add(carrierOf(operation).GetTwinId(), pathOf(change.GetSection(), change.GetPath()))
+		twin, path := carrierOf(operation).GetTwinId(), pathOf(change.GetSection(), change.GetPath())
+		if change.GetDelete() || declared[twinPath{twin: twin, path: path}] {
+			continue
+		}
+		for _, field := range fieldPaths(path, change.GetSet()) {
+			add(twin, field)
 		}
 	}
 	for _, batch := range operation.GetRecord().GetBatches() {
@@ -89,6 +92,18 @@ func pathsOf(operation *pb.Operation) (paths []twinPath) {
 	}
 	if recount := operation.GetRecountSamples(); recount != nil {
 		add(recount.TwinId, seriesPrefix+recount.Series)
+	}
+	return paths
+}
+
+// fieldPaths returns the path of a value or, for an object, those of its fields: each is a name.
+func fieldPaths(path string, value *pb.Value) (paths []string) {
+	entries := value.GetMapValue().GetEntries()
+	if len(entries) == 0 {
+		return []string{path}
+	}
+	for _, entry := range entries {
+		paths = append(paths, fieldPaths(path+"/"+entry.GetKey(), entry.GetValue())...)
 	}
 	return paths
 }

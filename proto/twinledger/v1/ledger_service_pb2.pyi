@@ -800,7 +800,9 @@ Global___TwinPaths: _TypeAlias = TwinPaths  # noqa: Y015
 
 @_typing.final
 class CheckPathsRequest(_message.Message):
-    """Asks what a node would do with plain values. It holds none of them."""
+    """Asks what a node would do with plain values. It holds none of them. For an object, ask for the
+    path of each field.
+    """
 
     DESCRIPTOR: _descriptor.Descriptor
 

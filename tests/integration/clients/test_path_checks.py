@@ -26,7 +26,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         with site.sync() as ledger:
             ledger.submit(op.set_private_model("Ward", READERS), op.create_twin("pump"))
             ledger.twins.create("cot", model="Ward")
-            ledger.twins.create("bed", set={"room": 7})
+            ledger.twins.create("bed", set={"room": 7, "site/ward": 2, "frame": {"make": "Ulma"}})
             ledger.twins.record("bed", {"battery": [(TIME_US, 90)]})
             ledger.twins.update("bed", set={"vitals/weight": 80, "allergy": "nuts"}, readers=[])
             ledger.content.erase("bed", "allergy")
@@ -68,6 +68,10 @@ def channel_of(site: Site, identity: Identity) -> grpc.Channel:
         ("bed", "reported/vitals/wieght", "NEW"),
         ("bed", "reported/not a//name", "NEW"),
         ("bed", "desired/room", "NEW"),
+        ("bed", "reported/room/patient", "NEW"),
+        ("bed", "reported/site", "NEW"),
+        ("bed", "reported/frame/patient", "NEW"),
+        ("bed", "reported/frame/make", "PUBLIC"),
         ("bed", "telemetry/plus", "NEW"),
         ("bde", "reported/room", "NO_TWIN"),
         ("not an id/", "telemetry/battery", "NO_TWIN"),

@@ -12,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -68,6 +68,12 @@ class Write:
     value: str
     time_us: int
     is_mistyped: bool
+    field: str = ""
+    """If not empty, the value is sent as this field of an object."""
+
+    @property
+    def content(self) -> str | dict[str, str]:
+        return {self.field: self.value} if self.field else self.value
 
     @property
     def is_secret(self) -> bool:
@@ -77,7 +83,7 @@ class Write:
     def operation(self) -> Operation:
         if self.is_sample:
             return op.record(self.twin, {self.name: [(self.time_us, self.value)]})
-        return op.update_twin(self.twin, set={self.name: self.value})
+        return op.update_twin(self.twin, set={self.name: self.content})
 
 
 def write_of(twin: str, name: str, prefix: str, *, is_sample: bool, is_mistyped=False) -> Write:
@@ -108,6 +114,10 @@ def writes_of(chance: random.Random) -> list[Write]:
     for _ in range(PUBLIC_WRITES // 2):
         writes += [write_of(PATIENT, "room", "public", is_sample=False)]
         writes += [write_of(PATIENT, "battery", "public", is_sample=True)]
+    for name, field in [("room/patient", ""), ("frame/patient", ""), ("crib", "patient")]:
+        beside_public = write_of(PATIENT, name, SECRET, is_sample=False, is_mistyped=True)
+        writes += [replace(beside_public, field=field)]
+    writes += [replace(write_of(PATIENT, "frame", "public", is_sample=False), field="make")]
     chance.shuffle(writes)
     return writes
 
@@ -176,7 +186,7 @@ class Scene:
 @pytest.fixture(scope="module")
 def ward(ledger: SyncLedger) -> None:
     ledger.submit(op.set_private_model("Cot", READERS), op.create_twin(INFANT, model="Cot"))
-    ledger.twins.create(PATIENT, set={"room": "public"})
+    ledger.twins.create(PATIENT, set={"room": "", "frame": {"make": ""}, "crib": {"make": ""}})
     ledger.twins.record(PATIENT, {"battery": [(ledger.now_us, "public")]})
     ledger.twins.update(PATIENT, set={name: "" for _, name in PRIVATE_PROPERTIES}, readers=[])
     ledger.content.erase(PATIENT, "allergy")
@@ -214,7 +224,7 @@ def send_through_driver(scene: Scene, client: Client, call: str, write: Write) -
             options = {"timeout_seconds": 0.5} if scene.may_wait(write) else {}
             client.call("record", twin=write.twin, samples=samples, **options)
         else:
-            client.call("update", twin=write.twin, set={write.name: write.value})
+            client.call("update", twin=write.twin, set={write.name: write.content})
     except ClientError as error:
         return error.code
     return ""
@@ -237,7 +247,7 @@ async def through_twins(ledger: Ledger, write: Write) -> None:
     if write.is_sample:
         await ledger.twins.record(write.twin, {write.name: [(write.time_us, write.value)]})
     else:
-        await ledger.twins.update(write.twin, set={write.name: write.value})
+        await ledger.twins.update(write.twin, set={write.name: write.content})
 
 
 async def through_batcher(ledger: Ledger, write: Write) -> None:
@@ -258,7 +268,7 @@ async def through_mirrors_signer(ledger: Ledger, write: Write) -> None:
     if write.is_sample:
         action = actions.record(write.twin, {write.name: [(write.time_us, write.value)]})
     else:
-        action = actions.update(write.twin, [op.set_property(write.name, write.value)])
+        action = actions.update(write.twin, [op.set_property(write.name, write.content)])
     await (
         action.send(ledger) if action.send else ledger.submit(*await action.build(ledger, False))
     )
@@ -302,7 +312,7 @@ def test_no_secret_gets_out_of_a_writer_in_python(
 def test_no_secret_gets_out_of_an_outbox(scene: Scene, tmp_path: Path):
     def reading_of(write: Write) -> Reading:
         kind = Kind.SAMPLE if write.is_sample else Kind.PROPERTY
-        return Reading(write.twin, write.name, write.time_us, write.value, kind)
+        return Reading(write.twin, write.name, write.time_us, write.content, kind)
 
     async def run() -> None:
         problem = asyncio.Event()
@@ -317,8 +327,8 @@ def test_no_secret_gets_out_of_an_outbox(scene: Scene, tmp_path: Path):
 
     path, by_time = tmp_path / "outbox", sorted(scene.writes, key=lambda each: each.time_us)
     asyncio.run(asyncio.wait_for(run(), ANSWER_SECONDS))
-    codes = {each.value: each.error.code for each in read_rejections(path)}
-    scene.check({each: codes.get(each.value, "") for each in scene.writes})
+    codes = {str(each.value): each.error.code for each in read_rejections(path)}
+    scene.check({each: codes.get(str(each.content), "") for each in scene.writes})
 
 
 @seeds

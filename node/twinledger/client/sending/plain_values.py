@@ -1,11 +1,12 @@
 """Lists the paths to which a transaction sends values that every member could read."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from twinledger.client.operations import Operation
 from twinledger.client.sending.transactions import SignedTransaction, read_body
 from twinledger.twins.operations.exposure import PUBLIC_SALT, path_of
+from twinledger.v1.value_pb2 import Value
 
 type TwinPath = tuple[str, str]
 """A twin's id, and a path that begins with its section, or with `SERIES`."""
@@ -66,8 +67,13 @@ class PlainValues:
         self._kinds.add(kind)
         message = getattr(operation, kind)
         if kind in _WITH_CHANGES:
-            changes = [it for it in message.changes[:] if it.WhichOneof("change") != "delete"]
-            paths = [path_of(each) for each in changes]
+            paths = [
+                path
+                for change in message.changes[:]
+                if change.WhichOneof("change") != "delete"
+                and (message.twin_id, path_of(change)) not in declared
+                for path in _field_paths(path_of(change), change.set)
+            ]
         elif kind == "record":
             paths = [SERIES + batch.series for batch in message.batches[:]]
         elif kind in _CORRECTING:  # even a withdrawal carries samples
@@ -77,5 +83,13 @@ class PlainValues:
         if kind == "create_twin":
             self.new_models[message.twin_id] = message.model
         for path in paths:
-            if (message.twin_id, path) not in declared:
-                self.paths.setdefault((message.twin_id, path), index)
+            self.paths.setdefault((message.twin_id, path), index)
+
+
+def _field_paths(path: str, value: Value) -> Iterator[str]:
+    """Yields the path of a value or, for an object, those of its fields: each is a name."""
+    entries = value.map_value.entries
+    if not entries:
+        yield path
+    for entry in entries:
+        yield from _field_paths(f"{path}/{entry.key}", entry.value)

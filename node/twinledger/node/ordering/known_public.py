@@ -34,7 +34,10 @@ class KnownPublic:
 
     def has(self, value: PlainValue) -> bool:
         """Returns whether a value is known to need no declaration."""
-        return value.twin_id in self.twins or _path(value) in self.paths.get(value.twin_id, ())
+        if value.twin_id in self.twins:
+            return True
+        may_have_new_fields = isinstance(value.change.value, dict)
+        return not may_have_new_fields and _path(value) in self.paths.get(value.twin_id, ())
 
     def add_twin(self, twin_id: TwinId, *, has_private_data: bool) -> None:
         """Notes a twin that exists."""

@@ -66,6 +66,7 @@ from twinledger.twins.operations.exposure import (
     PutPaths,
     has_private_data,
     is_private,
+    is_public,
     is_published,
     kept_out,
     plain_samples,
@@ -90,6 +91,8 @@ _FOR_NOW: Final = frozenset(
     {Code.NO_LEADER, Code.OVERLOADED, Code.HEIGHT_NOT_REACHED, Code.STOPPING}
 )
 """The refusals of a suspect that could not be judged."""
+_OF_A_FORM: Final = (Code.PATH_CONFLICT, Code.VERSION_MISMATCH)
+"""A client mends these by rewriting an object, so a new name in it is the real obstacle."""
 _WITH_DETAIL: Final = (Code.PROPERTY_IS_PRIVATE, Code.SERIES_IS_PRIVATE, Code.TWIN_NOT_FOUND)
 
 Refusals = dict[TransactionId, LedgerError]
@@ -334,7 +337,8 @@ class Screening:
         if is_private(chain, value):
             return True
         if is_published(chain, value):
-            learnt.add_path(value)
+            if value.is_sample or is_public(chain, value):  # a field can go without a deletion
+                learnt.add_path(value)
             return False
         return not is_declared and has_private_data(chain, value.twin_id)
 
@@ -366,19 +370,26 @@ class Screening:
                 judged, chain_id = judged + 1, self.preparation.chain_id
                 judge = BlockJudge(OwnState(state), height + 1, time_us, chain_id, agreed)
                 judge.execute(prepared)
-                if not Receipt.decode(judge.receipts[0]).committed:
-                    refusals[transaction.id] = _refusal(
-                        judge.refusals[0], awaited.get(transaction.id, ())
-                    )
-                elif missing := _asked_for_missing_twin(state, transaction, awaited):
-                    refusals[transaction.id] = missing
-                elif self._series.is_on and (exposed := self._series.refusal(state, transaction)):
-                    refusals[transaction.id] = exposed
-                elif not transaction.salt.startswith(PUBLIC_SALT) and (
-                    value := undeclared_value(state, transaction.operations)
-                ):
-                    refusals[transaction.id] = undeclared_refusal(state, value)
+                if refusal := self._verdict(state, transaction, judge, awaited):
+                    refusals[transaction.id] = refusal
         return refusals
+
+    def _verdict(
+        self, state: ChainReader, transaction: Transaction, judge: BlockJudge, awaited: Awaited
+    ) -> LedgerError | None:
+        """Returns the refusal of a suspect that `judge` has executed; None admits it."""
+        is_declared = transaction.salt.startswith(PUBLIC_SALT)
+        undeclared = None if is_declared else undeclared_value(state, transaction.operations)
+        if not Receipt.decode(judge.receipts[0]).committed:
+            rejection = judge.refusals[0]
+            if undeclared and rejection.code in _OF_A_FORM and not is_private(state, undeclared):
+                return undeclared_refusal(state, undeclared)
+            return _refusal(rejection, awaited.get(transaction.id, ()))
+        if missing := _asked_for_missing_twin(state, transaction, awaited):
+            return missing
+        if self._series.is_on and (exposed := self._series.refusal(state, transaction)):
+            return exposed
+        return undeclared_refusal(state, undeclared) if undeclared else None
 
 
 def _too_early() -> LedgerError:

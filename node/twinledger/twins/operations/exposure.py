@@ -23,6 +23,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import PropertyPath, Section, TwinId
 from twinledger.ledger.state import CountedState
 from twinledger.twins import state_keys, tallies
+from twinledger.twins.operations.public_names import first_new_path
 from twinledger.twins.records import Action
 from twinledger.v1 import content_pb2, operation_pb2, telemetry_pb2
 
@@ -134,6 +135,8 @@ def undeclared_refusal(state: CountedState, value: PlainValue) -> LedgerError:
     name = f"the series {value.change.path}" if value.is_sample else value.change.rule_path
     if is_new(state, value) and not is_private(state, value):
         reason = NEW_NAME
+        if not value.is_sample:
+            name = f"{value.change.section}/{_new_path(state, value)}"
     elif value.is_sample:
         reason = f"has the name of a private property. {HOW_TO_PUBLISH}"
     else:
@@ -158,13 +161,15 @@ def is_new(state: CountedState, value: PlainValue) -> bool:
 
 
 def is_published(state: CountedState, value: PlainValue) -> bool:
-    """Returns whether its series has public samples, or its property is public.
-
-    An object counts in either form: a public property may lie at, above or below the path.
-    """
+    """Returns whether its series has public samples, or all its names have public values."""
     if value.is_sample:
         return state.get(state_keys.series_key(value.twin_id, value.change.path)) is not None
-    return tallies.meets_property(state, value.twin_id, value.change.rule_path)
+    return _new_path(state, value) is None
+
+
+def _new_path(state: CountedState, value: PlainValue) -> str | None:
+    change = value.change
+    return first_new_path(state, value.twin_id, change.section, change.path, change.value)
 
 
 def is_private(state: CountedState, value: PlainValue) -> bool:

@@ -1525,7 +1525,8 @@ func (x *TwinPaths) GetNewModel() string {
 	return ""
 }
 
-// Asks what a node would do with plain values. It holds none of them.
+// Asks what a node would do with plain values. It holds none of them. For an object, ask for the
+// path of each field.
 type CheckPathsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 2,000 paths in all.

@@ -337,6 +337,13 @@ NEW_NAMES = [
     op.update_twin("a", desired={"site/town": "secret"}),
     op.update_twin("a", set={"site/floor": "secret"}),
     op.update_twin("a", increment={"count": 1}),
+    op.update_twin("a", set={"site": "secret"}),
+    op.update_twin("a", set={"site": {"town": "Ulm", "floor": "secret"}}),
+    op.update_twin("a", set={"site/town/street": "secret"}),
+    op.update_twin("a", set={"site/town": {"street": "secret"}}),
+    op.update_twin("a", set={"cost/amuont": "secret"}),
+    op.update_twin("a", set={"cost": {"\0/" * 60: "secret"}, "site": {"é" * 60: "secret"}}),
+    op.update_twin("a", set={"cost": {"net": {"euro": 1, "dollar": "secret"}}}),
     op.record("a", {"puls": [HOUR]}),
     op.record("a", {"flow": [HOUR], "puls": [HOUR]}),
     op.ask_approval([MISTYPED], OURS, "please"),
@@ -346,16 +353,24 @@ NEW_NAMES = [
 @pytest.mark.parametrize("private", PRIVATE_DATA.values(), ids=PRIVATE_DATA)
 @looped
 async def test_a_new_name_beside_private_data_must_be_declared_public(tmp_path, private) -> None:
-    public = [op.update_twin("a", set={"site/town": "Ulm"}), op.record("a", {"flow": [HOUR]})]
+    objects = {"site/town": "Ulm", "cost": {"net": {"euro": 1}, "tax rate": 19}}
+    public = [op.update_twin("a", set=objects), op.record("a", {"flow": [HOUR]})]
     async with under_protocol_3(tmp_path) as here:
         assert await status_of(here, MISTYPED) == Waiting()  # so the twin is remembered as plain
         await execute(here, *public, *private)
+        assert await status_of(here, public[0]) == Waiting()  # so its paths are remembered
         for each in NEW_NAMES:
             assert await status_of(here, each) is Code.PROPERTY_IS_PRIVATE
             assert await status_of(here, each, mark=b"PUB!") == Waiting()
+            here.node.pool.remove(*(pending.id for pending in here.node.pool.unhanded()))
         whole = op.update_twin("a", delete=["site/town"]), op.update_twin("a", set={"site": {}})
         for each in ([public[0]], [public[1]], whole):
             assert await status_of(here, *each) == Waiting()
+        for other_form in ({"site": {"town": "Aalen"}}, {"cost/net/euro": 2}):
+            assert await status_of(here, op.update_twin("a", set=other_form)) == Waiting()
+        await execute(here, op.update_twin("a", set={"cost": {}}))
+        dropped_field = op.update_twin("a", set={"cost/net/euro": "secret"})
+        assert await status_of(here, dropped_field) is Code.PROPERTY_IS_PRIVATE
 
 
 @looped

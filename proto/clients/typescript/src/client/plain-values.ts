@@ -1,6 +1,7 @@
 /** Lists the paths to which a transaction sends values that every member could read. */
 
 import { type Operation, Section } from "../v1/operation_pb.js";
+import type { Value } from "../v1/value_pb.js";
 
 /** The subject of one question. */
 export interface TwinPath {
@@ -55,24 +56,23 @@ export class PlainValues {
     this.#kinds.add(kind.case);
     if (kind.case === "createTwin") this.#newModels.set(kind.value.twinId, kind.value.model);
     if (this.isDeclared && kind.case !== "record") return;
-    for (const { twinId, path } of pathsOf(kind)) {
-      if (declared.has(`${twinId}/${path}`)) continue;
+    for (const { twinId, path } of pathsOf(kind, declared)) {
       this.paths.push({ twinId, path, newModel: this.#newModels.get(twinId) });
     }
   }
 }
 
-function pathsOf(kind: Kind): TwinPath[] {
+function pathsOf(kind: Kind, declared: ReadonlySet<string>): TwinPath[] {
   switch (kind.case) {
     case "createTwin":
     case "updateTwin":
     case "migrateTwin": {
       const { twinId, changes } = kind.value;
-      const withValues = changes.filter(({ change }) => change.case !== "delete");
-      return withValues.map(({ section, path }) => ({
-        twinId,
-        path: `${section === Section.DESIRED ? "desired" : "reported"}/${path}`,
-      }));
+      return changes.flatMap(({ section, path: name, change }) => {
+        const path = `${section === Section.DESIRED ? "desired" : "reported"}/${name}`;
+        if (change.case === "delete" || declared.has(`${twinId}/${path}`)) return [];
+        return fieldPaths(path, change.value).map((field) => ({ twinId, path: field }));
+      });
     }
     case "record": {
       const { twinId, batches } = kind.value;
@@ -84,4 +84,11 @@ function pathsOf(kind: Kind): TwinPath[] {
     default:
       return [];
   }
+}
+
+/** Returns the path of a value or, for an object, those of its fields: each is a name. */
+function fieldPaths(path: string, value: Value | undefined): string[] {
+  const entries = value?.kind.case === "mapValue" ? value.kind.value.entries : [];
+  if (entries.length === 0) return [path];
+  return entries.flatMap((entry) => fieldPaths(`${path}/${entry.key}`, entry.value));
 }

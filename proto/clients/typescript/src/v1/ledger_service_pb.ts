@@ -684,7 +684,8 @@ export const TwinPathsSchema: GenMessage<TwinPaths> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_ledger_service, 22);
 
 /**
- * Asks what a node would do with plain values. It holds none of them.
+ * Asks what a node would do with plain values. It holds none of them. For an object, ask for the
+ * path of each field.
  *
  * @generated from message twinledger.v1.CheckPathsRequest
  */
