@@ -17,6 +17,10 @@ _REPLACING: Final = (
     "To replace it, run these commands. Most of the nodes must be up;"
     " if they are lost too, see docs/operations/quorum-loss.md."
 )
+_RESTORING: Final = (
+    "Before the new node starts, give it the old node's private content: move the folders content"
+    " and content-keys, or restore them from a backup (docs/operations/backup.md#back-up-content)."
+)
 
 
 def commands_to_mend(
@@ -42,7 +46,8 @@ def commands_to_mend(
         return f"\nTo give it new keys: {Step.ROTATE_SIGNING_KEYS}"
     if needs_replacement or code in (Code.DATA_MISSING, Code.KEY_MISSING, Code.DIVERGED):
         steps = _replacement(node_id, genesis, devnet)
-        return f"\n{_REPLACING}" + "".join(f"\n  {n}. {step}" for n, step in enumerate(steps, 1))
+        lines = [f"  {number}. {step}" for number, step in enumerate(steps, 1)]
+        return "\n".join(["", _REPLACING, *lines, _RESTORING])
     return ""
 
 

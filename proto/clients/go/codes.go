@@ -966,7 +966,7 @@ var catalogue = []catalogueEntry{
 	{ErrContentMismatch, "The bytes are not those that the ledger vouches for", "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed.", false},
 	{ErrContentUnavailable, "No holder can deliver the private value or file now", "Try again later; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` says which members have it.", true},
 	{ErrPrivacyNeedsTLS, "These nodes run without TLS, so they could keep nothing private", "For private values, files and series, start a devnet without --insecure.", false},
-	{ErrContentLost, "No member of the consortium has the private value or file any more", "Ask whoever kept a copy to set or attach it again.", false},
+	{ErrContentLost, "No member of the consortium has the private value or file any more", "Restore a holder's backup, or ask whoever kept a copy to set or attach it again.", false},
 	{ErrErasureUnconfirmed, "The destruction of the private data is not confirmed", "Ask the holders to start their nodes and mirrors; `twinledger content status TWIN CONTENT_NAME --profile PROFILE` shows who owes a confirmation.", false},
 	{ErrHolderRefused, "Too few holders stored the private value or file, so nothing was changed", "Try again when they can take it, or accept a single copy for now with --copies 1.", true},
 	{ErrContentQuota, "The node holds as much from this member as its operator allows", "Erase private values or files that are not needed, or ask the operator to raise the quota.", false},

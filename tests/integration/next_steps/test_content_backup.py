@@ -54,7 +54,9 @@ def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
     Path("saved/private/key").rename("key")
     user.fail("is missing", "node", "restore", "saved", "--content", config)
     Path("key").rename("saved/private/key")
-    user.follow(Step.RESTORE_CONTENT, saved)
+    (node / "data").rename("lost")
+    assert "it cannot start again: replace it" in user.follow(Step.RESTORE_CONTENT, saved)
+    Path("lost").rename(node / "data")
     user.fail("should have been destroyed", "node", "audit", node / "data")
 
     shutil.rmtree(node / "data/chain")  # like a new node, it goes through all earlier states

@@ -53,6 +53,7 @@ def test_a_node_names_its_loss_and_the_commands_that_mend_it(
     output = user.fail_to_start(code, Path("node.toml"))
     assert steps_in(output)[0] is first
     assert "docs/operations/replace.md" in output
+    assert ("restore them from a backup" in output) == (first is Step.MAKE_REPLACEMENT)
 
 
 def test_init_and_status_of_a_node_without_its_data_name_the_page_that_helps(

@@ -60,9 +60,7 @@ def test_a_node_and_a_client_find_the_same_values_in_every_carrier():
             values = plain_values([read_operation(operation, DEFAULT_LIMITS)])
             paths = {(each.twin_id, each.change.rule_path) for each in values}
             of_client = PlainValues([operation]).paths
-            assert paths == {
-                (twin, path.removesuffix("/$x")) for twin, path in of_client
-            }
+            assert paths == {(twin, path.removesuffix("/$x")) for twin, path in of_client}
             carrying |= {message} if paths else set()
     assert carrying == CARRIERS
 

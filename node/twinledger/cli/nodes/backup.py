@@ -57,6 +57,10 @@ _CONTENT_RESTORED = (
     " has caught up, and destroys what was erased, was unshared or has expired since the backup."
     " The backup itself still has that."
 )
+_WITHOUT_DATA = (
+    "But this node has no data folder. If it ever ran, it cannot start again: replace it, and"
+    " restore the content into the new node (docs/operations/replace.md)."
+)
 
 
 class _ContentSource(NamedTuple):
@@ -382,4 +386,7 @@ def _restore_content(source: Path, config: Path) -> None:
     settings = load(config)
     with storage_errors():
         count = restore_content(unlock_content(source, ask_passphrase), settings)
-    print_answer({"content_items": count}, restored_text(count))
+    text = restored_text(count)
+    if not settings.node.data_dir.is_dir():
+        text += f" {_WITHOUT_DATA}"
+    print_answer({"content_items": count}, text)

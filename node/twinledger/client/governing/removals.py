@@ -52,8 +52,8 @@ async def replaced_content_warnings(ledger: Ledger, member: str) -> list[Finding
     alone, _, unchecked = await _held_by(ledger, member)
     text = (
         f"{member} is the only holder of {first_few(alone)}. That is lost unless you move the old"
-        " node's folders content and content-keys to the new one before it starts"
-        " (docs/operations/content.md)."
+        " node's folders content and content-keys to the new one before it starts, or restore them"
+        " from a backup (docs/operations/replace.md)."
     )
     return [Finding("HOLDER_LEAVES", text), *unchecked] if alone else unchecked
 

@@ -107,7 +107,7 @@ HOLDERS: dict[Code, Entry] = {
     ),
     Code.CONTENT_LOST: Entry(
         "No member of the consortium has the private value or file any more",
-        "Ask whoever kept a copy to set or attach it again.",
+        "Restore a holder's backup, or ask whoever kept a copy to set or attach it again.",
         LOST,
     ),
     Code.ERASURE_UNCONFIRMED: Entry(
