@@ -25,7 +25,7 @@ _RULES = {
     "service": """for model "dtmi:utility:Pump;2" when temperature < 40 at most once in 1d
         then create "WorkOrder" related by concerns with reading = temperature""",
     "safe": 'for model "dtmi:utility:Pump;2" require flow <= 120',
-    "unused": 'for model "Gate" when position < 0 then raise jammed(position)',
+    "unused": 'for model "Gate" when reported.position < 0 then raise jammed(reported.position)',
 }
 
 
