@@ -11,11 +11,12 @@ from twinledger.client.connection.session import Session
 from twinledger.client.sending.plain_values import SERIES, TwinPath
 from twinledger.client.sending.trusted import trusted_answers
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.ledger.untrusted import printable
 from twinledger.twins.operations.exposure import HOW_TO_PUBLISH, NEW_NAME
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _PATHS_AT_ONCE: Final = 500
+_NAME_LENGTH_MAX: Final = 200
 
 
 async def path_refusals(
@@ -74,7 +75,7 @@ async def _ask(
 
 
 def _refusal(twin_path: TwinPath, status: int) -> LedgerError:
-    twin_id, path = map(excerpt, twin_path)
+    twin_id, path = (printable(text, _NAME_LENGTH_MAX) for text in twin_path)
     name = f"the series {path.removeprefix(SERIES)}" if path.startswith(SERIES) else path
     match status:
         case pb.PATH_STATUS_NO_TWIN:

@@ -379,3 +379,10 @@ def test_rules_that_would_go_blind_are_named_until_that_is_confirmed(site, clini
         with refused(Code.RULE_READS_SERIES, "@2 reads pulse"):
             clinic.rules.add(each.replace("150", "160"), accept=True)
     clinic.rules.add(own.replace("150", "160"), accept=True, ignore_rules=True)
+
+
+def test_the_refusal_of_a_new_series_names_it_as_a_node_would(site, clinic, twin):
+    clinic.twins.record(twin, {"pulse": [(site.now, 60)]}, readers=INSURER)
+    with pytest.raises(LedgerError) as refusal, clinic.twins.batcher() as batcher:
+        batcher.add(twin, "heat", 36.8)
+    assert f"the series heat of {twin} is new" in refusal.value.message
