@@ -498,7 +498,7 @@ def test_one_form_beside_the_first_rows_settles_a_packed_table(ana, tmp_path):
     ana.press("Show the plan")
     expect(ana.page.get_by_role("region", name="The first rows")).to_contain_text("1/2/2026 08:55")
     ana.check("import-choices")
-    ana.field("Twin").fill("packed")
+    ana.field("Twin").fill(ana.twin(model=""))
     ana.page.get_by_role("radio", name="month first").check()
     ana.page.get_by_role("radio", name="ERR").check()
     ana.press("Show the plan")

@@ -139,7 +139,7 @@ def test_a_file_with_the_name_of_a_device_is_fetched_byte_for_byte(windows) -> N
 def test_an_import_takes_a_pattern_a_pipe_and_a_time_zone(windows) -> None:
     (windows.folder / "a.csv").write_bytes(table(range(2)).encode("utf-16"))
     (windows.folder / "b.csv").write_bytes(table(range(2, 4)).encode())
-    ask(windows, "import *.csv --twin logger --yes")
+    ask(windows, "import *.csv --twin logger --create-missing --yes")
     local = b"time,n\r\n2020-07-01 12:00,4\r\n"
     ask(windows, "import - --twin logger --zone Europe/Berlin --yes", given=local)
     assert samples(windows, "logger") == [*range(5)]
@@ -149,6 +149,7 @@ def test_an_import_takes_a_pattern_a_pipe_and_a_time_zone(windows) -> None:
 def test_an_import_that_was_killed_is_completed_without_doubles(windows) -> None:
     numbers = range(9_000)
     (windows.folder / "long.csv").write_bytes(table(numbers).encode())
+    ask(windows, "twin create resumed")
     windows.run(PROGRAMS, "import_until_killed", "long.csv", "resumed", status=signal.SIGTERM)
     in_flight = "drive_c/users/*/AppData/Local/twinledger/imports/*/*-*"
     assert [*windows.prefix.glob(in_flight)]

@@ -70,7 +70,12 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
 @click.option("--correct", is_flag=True, help="Correct the samples whose time has another value.")
 @click.option("--reason", default="", metavar="TEXT", help="With --correct: why.")
 @click.option("--skip-refused", is_flag=True, help="Import the rest if some rows are refused.")
-@click.option("--create-missing", is_flag=True, help="Create twins that only relationships name.")
+@click.option(
+    "--create-missing",
+    is_flag=True,
+    help="Create twins that only relationships name. A member with private data also needs it for"
+    " twins that only public samples name.",
+)
 @click.option(
     "--refused",
     type=FILE,

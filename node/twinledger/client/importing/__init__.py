@@ -10,7 +10,7 @@ Then the steps themselves:
 * ``reading`` fills the ``staging`` and its ``spool``, or gathers the questions. ``naming`` fits the
   files' names, and ``accounts`` counts what becomes of each row.
 * ``planning`` builds a ``comparison`` from ``lookups`` of the ledger, by ``graph/`` and
-  ``samples/``, and ``simulations`` tries it on a node.
+  ``samples/``, and ``simulations`` tries it on a node. ``new_twins`` doubts mistyped ids.
 * ``findings`` and ``refused_file`` report what is left out, and ``answers`` finds the options that
   get a stopped plan going.
 * ``delivery`` sends, with its ``journal``, the ``sample_writes`` and ``corrections``. ``routes``

@@ -74,7 +74,8 @@ class Imports:
             mapping: A file with saved `options`.
             on_conflict: `stop`, `skip` or `write`, for another value at the same time or path.
             skip_refused: Whether `run` records the rest if something cannot be imported.
-            create_missing: Whether to create the twins that only relationships name.
+            create_missing: Whether to create the twins that only relationships name. A member
+                with private data also needs it for those that only public samples name.
             correct: Whether a sample whose time has another value corrects that (protocol 2).
             reason: Why, with `correct`.
             public: Whether to publish series and properties whose names are or were private.

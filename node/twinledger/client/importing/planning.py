@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
@@ -17,6 +17,7 @@ from twinledger.client.importing.designs.steps import Revisions
 from twinledger.client.importing.graph.relationships import RelationshipComparison
 from twinledger.client.importing.graph.twins import TwinComparison, bare_entry
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins
+from twinledger.client.importing.new_twins import doubtful_twins
 from twinledger.client.importing.plan import (
     Choices,
     ImportCounts,
@@ -238,7 +239,8 @@ class Planner:
         comparison.protocol, comparison.compared_at_us = state.protocol_in_force, now_us
         comparison.is_public = self._request.choices.public
         new = await self._new_models(comparison, models, agreed)
-        entries = staging.twins | self._implied_twins(comparison)
+        implied = self._implied_twins(comparison)
+        entries = staging.twins | implied
         designs.fit_entries(comparison, entries)
         labels = {entry.model for of_twin in entries.values() for entry in of_twin}
         model_ids = await self._model_ids(comparison, entries, models)
@@ -253,8 +255,13 @@ class Planner:
         if router.has_work:
             registered = await model_parents(PlainReads(self._session))
             await router.find([*registered, *(it.id for it in new)], self._seconds)
+        new_twins = {twin_id: entries[twin_id] for twin_id in entries.keys() - existing.keys()}
+        private = await self._find_private(comparison, _models_of(new_twins, model_ids))
+        choices = self._request.choices
+        doubts = await doubtful_twins(self._session, comparison, new_twins, choices, self._seconds)
+        self._note_implied(comparison, [twin_id for twin_id in implied if twin_id not in doubts])
         twins = TwinComparison(
-            comparison, model_ids, requires_models=bool(agreed.rules.require_models)
+            comparison, model_ids, doubts, requires_models=bool(agreed.rules.require_models)
         )
         async for twin_id, of_twin in _in_turns(entries.items(), note, len(staging.twins)):
             twins.add(twin_id, of_twin)
@@ -267,7 +274,7 @@ class Planner:
             step()
         await self._conclude(designs, comparison)
         await relationships.warn_of_hubs(self._session, self._seconds)
-        await self._compare_samples(comparison, state, note)
+        await self._compare_samples(comparison, state, private, note)
         router.plan_writes()
         await self._compare_rights_and_content(comparison, agreed)
         return [*_model_writes(new, comparison)], comparison
@@ -289,15 +296,27 @@ class Planner:
             if file := await plan_attachment(self._client, comparison, each, *terms):
                 self._files.append(file)
 
-    async def _compare_samples(
-        self, comparison: Comparison, state: ConsortiumState, note: Callable[[int], None]
-    ) -> None:
-        staging, choices, private = self._staging, self._request.choices, None
-        if state.protocol_in_force >= 3:  # noqa: PLR2004
+    async def _find_private(
+        self, comparison: Comparison, new_models: Mapping[str, str]
+    ) -> private_module.PrivatePlan | None:
+        """Returns the plan of the private series, or None if the ledger's protocol has none."""
+        asked = self._request.choices.privacy
+        if comparison.protocol >= 3:  # noqa: PLR2004
             private = private_module.PrivatePlan(self._writer, comparison, self._seconds)
-            await private.find(choices.privacy)
-        elif choices.privacy.is_asked or any(it.was_private for it in staging.series.values()):
+            await private.find(asked, new_models)
+            return private
+        if asked.is_asked or any(series.was_private for series in self._staging.series.values()):
             raise LedgerError(Code.PROTOCOL_TOO_OLD, "it needs protocol 3")
+        return None
+
+    async def _compare_samples(
+        self,
+        comparison: Comparison,
+        state: ConsortiumState,
+        private: private_module.PrivatePlan | None,
+        note: Callable[[int], None],
+    ) -> None:
+        staging, choices = self._staging, self._request.choices
         if choices.privacy.is_asked and _has_properties(comparison) and not choices.public:
             comparison.stop = LedgerError(
                 Code.BAD_REQUEST, _PROPERTIES, fields={"options": "public"}, next_step=_PUBLISH
@@ -358,12 +377,15 @@ class Planner:
             if not (is_known or twin_id in staging.refused_twins):
                 entry = staging.stand_ins.get(twin_id) or bare_entry(position, twin_id, its_model)
                 implied.setdefault(twin_id, [entry])
-        if implied:
-            listed = some([*map(twin_name, implied)])
-            is_untyped = not model and any(twin_id in implied for twin_id, _ in staging.series)
-            hint = _UNTYPED if is_untyped else ""
-            comparison.notes.append(f"not in the ledger yet, and created empty: {listed}{hint}")
         return implied
+
+    def _note_implied(self, comparison: Comparison, twin_ids: Sequence[str]) -> None:
+        if not twin_ids:
+            return
+        with_samples = {twin_id for twin_id, _ in self._staging.series}
+        is_untyped = not self._request.model and not with_samples.isdisjoint(twin_ids)
+        listed, hint = some([*map(twin_name, twin_ids)]), _UNTYPED if is_untyped else ""
+        comparison.notes.insert(0, f"not in the ledger yet, and created empty: {listed}{hint}")
 
     async def _model_ids(
         self, comparison: Comparison, entries: dict[str, list[TwinEntry]], models: Sequence[Model]
@@ -404,6 +426,14 @@ def _resolved(names: ModelNames, label: str) -> str:
         raise LedgerError(
             error.code, message=error.message, fields={"options": "label"}, next_step=step
         ) from None
+
+
+def _models_of(
+    twins: Mapping[str, Sequence[TwinEntry]], model_ids: Mapping[str, str]
+) -> dict[str, str]:
+    """Returns the model of each twin. One whose entries name several is refused later."""
+    labels = {twin_id: max(entry.model for entry in entries) for twin_id, entries in twins.items()}
+    return {twin_id: model_ids.get(label, label) for twin_id, label in labels.items()}
 
 
 def _has_properties(comparison: Comparison) -> bool:

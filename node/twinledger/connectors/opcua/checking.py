@@ -9,7 +9,7 @@ from asyncua.ua.attribute_ids import AttributeIds
 
 from twinledger.client import Finding, Identity, Ledger, connect, operations
 from twinledger.client.internal.connection import redirected, session_of, warn
-from twinledger.client.internal.reading import has_private_name
+from twinledger.client.internal.reading import PrivateNames
 from twinledger.client.internal.writing import declared_paths, has_private_series, private_among
 from twinledger.connectors.opcua.destinations import (
     UNITS,
@@ -197,11 +197,11 @@ async def _refuse_doubtful_twins(
         and destination.variable.name not in declared
         and _readers(settings, destination) is None
     ]
-    names = {variable.name for variable in public}
-    namesakes = [destination for destination in destinations if destination.variable.name in names]
-    private_on = await _private_twin_by_name(ledger, settings, namesakes)
+    if not public:
+        return
+    private_names = await _private_names(ledger, settings, destinations)
     for variable in public:
-        if other := private_on.get(variable.name):
+        if other := private_names.twin_with(variable.name):
             name, twin = path_name(variable.name), twin_name(variable.twin)
             detail = (
                 f"{twin} does not exist, and {name} is private on {twin_name(other)}, so the id may"
@@ -214,21 +214,25 @@ async def _refuse_doubtful_twins(
             raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail, next_step=step)
 
 
-async def _private_twin_by_name(
+async def _private_names(
     ledger: Ledger, settings: Settings, destinations: Sequence[Destination]
-) -> dict[str, str]:
-    """Returns a twin for each name that is private, by the settings or on the ledger."""
+) -> PrivateNames:
+    """Returns the names that are private, by the settings or on the ledger."""
     session, variables = session_of(ledger), [target.variable for target in destinations]
     series = {(source.twin, source.name) for source in variables if source.kind is Kind.SAMPLE}
     private = set[tuple[str, str]]()
     if series and await has_private_series(session):  # a private model counts too
         private = await private_among(session, series, None)
     for destination in destinations:
-        twin, variable = destination.twin, destination.variable
-        has_readers = _readers(settings, destination) is not None
-        if has_readers or (twin and has_private_name(twin, variable.name)):
-            private.add((variable.twin, variable.name))
-    return {name: twin_id for twin_id, name in sorted(private)}
+        if _readers(settings, destination) is not None:
+            private.add((destination.variable.twin, destination.variable.name))
+    names = PrivateNames()
+    for twin_id, name in sorted(private):
+        names.add(twin_id, name)
+    twins = {target.twin.id: target.twin for target in destinations if target.twin}
+    for twin in twins.values():
+        names.add_twin(twin)
+    return names
 
 
 async def _note_private(ledger: Ledger, units: _PrivateUnits) -> None:

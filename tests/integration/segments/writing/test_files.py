@@ -8,7 +8,7 @@ import pytest
 
 from tests.integration.segments.writing.looking import BOTH, INSURER, readers, refused, values
 from tests.support.cli.commands import invoke
-from twinledger.client import Code, LedgerError, LedgerWarning
+from twinledger.client import Code, LedgerWarning
 from twinledger.client import operations as op
 from twinledger.client.sending.sender import Sender
 from twinledger.exchange.temporary import TemporaryFolder
@@ -69,16 +69,6 @@ def test_a_new_twin_of_a_private_model_is_imported_in_private(site, clinic, tabl
     clinic.submit(op.set_private_model("Crib", ["all", "member:clinic"]))
     site.client("clinic/gateway").imports.load(table(61), twin="crib", model="Crib")
     assert readers(clinic, "crib") == {"pulse": ("all", "member:clinic")}
-
-
-def test_an_import_publishes_no_private_series_under_a_mistyped_id(clinic, twin, table, tmp_path):
-    clinic.imports.load(table(61), twin=twin, readers=["member:insurer"])
-    rows = (f"2025-03-02T08:00:00Z,{each},pulse,188\n" for each in (twin, f"{twin}x"))
-    (file := tmp_path / "two.csv").write_text("time,twin,series,value\n" + "".join(rows))
-    with pytest.raises(LedgerError, match=r"may be mistyped.*--public"):
-        clinic.imports.load(file)
-    with pytest.raises(LedgerError, match="TWIN_NOT_FOUND"):
-        clinic.twins.get(f"{twin}x")
 
 
 def test_an_exported_private_series_does_not_come_back_in_public(site, clinic, twin, tmp_path):

@@ -17,6 +17,7 @@ from twinledger.client.importing.graph.creations import (
     plain_creation,
 )
 from twinledger.client.importing.lookups import whole
+from twinledger.client.importing.new_twins import Doubt
 from twinledger.client.operations import Operation
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.records.twins import Twin
@@ -63,11 +64,17 @@ class TwinComparison:
     """Plans the twins of an import."""
 
     def __init__(
-        self, comparison: Comparison, model_ids: Mapping[str, str], *, requires_models: bool
+        self,
+        comparison: Comparison,
+        model_ids: Mapping[str, str],
+        doubts: Mapping[str, Doubt],
+        *,
+        requires_models: bool,
     ) -> None:
         """`model_ids` has the model that a name in a file stands for, where that is another."""
         self._comparison = comparison
         self._model_ids = model_ids
+        self._doubts = doubts
         self._requires_models = requires_models
         self._room = Room.of(comparison.limits)
         self._plain_costs = PlainCosts(comparison.limits)
@@ -138,6 +145,8 @@ class TwinComparison:
                 "this ledger requires a registered model for every twin; --model names one", "model"
             )
             raise _RefusedError(cause, "")
+        if doubt := self._doubts.get(twin_id):
+            raise _RefusedError(*doubt)
         if write := self._plain_creation(twin_id, entries):
             comparison.plan(comparison.creations, write)
             return

@@ -70,11 +70,6 @@ _BESIDE_PRIVATE: Final = advising(
     " private; --public shows it to every member for ever, and --ignore leaves it out",
     "public ignore",
 )
-_PRIVATE_ELSEWHERE: Final = advising(
-    "the twin is new, and the series is private on other twins of this import, so the id may be"
-    " mistyped; name its readers to keep it private, or --public shows it to every member for ever",
-    "public",
-)
 _PRIVATE: Final = advising(
     "the series has the name of a private property; --public shows it to every member for ever, and"
     " --ignore leaves it out",
@@ -209,7 +204,7 @@ class SampleComparison:
         comparison, twin_id = self._comparison, series.twin_id
         twin = whole(comparison.existing.get(twin_id))
         known = [each.name for each in twin.series] if twin else []
-        if not comparison.is_public and (doubt := self._doubt_of_public(series, twin)):
+        if twin and not comparison.is_public and (doubt := self._doubt_of_public(series, twin)):
             return doubt
         if series.path not in known:
             self._new_series[twin_id] += 1
@@ -217,21 +212,14 @@ class SampleComparison:
                 return f"a twin may have {limit:,} series; a vote can raise max_properties"
         return ""
 
-    def _doubt_of_public(self, series: StagedSeries, twin: Twin | None) -> str:
+    def _doubt_of_public(self, series: StagedSeries, twin: Twin) -> str:
         """Returns why a public series may be meant to be private, if so."""
-        if twin is None:
-            is_doubtful = series.path in self._private_names and not series.is_from_ledger
-            return _PRIVATE_ELSEWHERE if is_doubtful else ""
         if has_private_name(twin, series.path):
             return _PRIVATE
         if self._private and self._private.may_be_oversight(series):
             return _BESIDE_PRIVATE
         is_new = all(each.name != series.path for each in twin.series)
         return _BESIDE_PRIVATE if is_new and twin.contents else ""
-
-    @cached_property
-    def _private_names(self) -> set[str]:
-        return {name for _, name in self._comparison.staging.private}
 
     def _mixed_units(self, series: StagedSeries) -> str:
         """Returns a cause if files or parts state different units, and no model converts them."""

@@ -4,7 +4,7 @@ Their values stay in this process until they are staged. So no simulation or reh
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -75,20 +75,28 @@ class PrivatePlan:
         self._with_samples: dict[str, set[str]] = {}
         self._counts = Counter[tuple[tuple[str, ...], int]]()
 
-    async def find(self, asked: Privacy) -> None:
-        """Decides which series are private, after the twins were compared."""
+    async def find(self, asked: Privacy, new_models: Mapping[str, str] | None = None) -> None:
+        """Decides which series are private.
+
+        Before the twins are compared, `new_models` must give the model of each new one.
+        """
         staging = self._staging
         if asked.is_asked or any(each.was_private for each in staging.series.values()):
             self._writer.session.check_private_write()
         await self._known.refresh(by_twin(staging.series))
         staging.seen_height = staging.seen_height or self._known.height
-        await self._foresee(self._comparison.models.keys() - self._comparison.existing.keys())
+        await self._foresee(self._planned_models() if new_models is None else new_models)
         for key, series in staging.series.items():
             if asked.is_asked or series.was_private or self._terms(series).is_private:
                 staging.private.add(key)
                 is_named = asked.keep_days is not None or not series.retentions
                 series.keep_days = asked.keep_days if is_named else self._carried_days(series)
         staging.privacy = asked.enforced
+
+    def _planned_models(self) -> dict[str, str]:
+        """Returns the model of each twin that the comparison has planned to create."""
+        models, existing = self._comparison.models, self._comparison.existing
+        return {twin_id: model for twin_id, model in models.items() if twin_id not in existing}
 
     def _carried_days(self, series: StagedSeries) -> int | None:
         """Returns an export's retention, unless the ledger has one. Warns if they differ."""
@@ -106,17 +114,19 @@ class PrivatePlan:
             )
         return carried or None
 
-    async def _foresee(self, twin_ids: Collection[str]) -> None:
+    async def _foresee(self, new_models: Mapping[str, str]) -> None:
         """Gives the twins that the import creates the terms that they will have."""
         raw = None
         with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
-            raw = twin_ids and await self._writer.reads.state_record(
+            raw = new_models and await self._writer.reads.state_record(
                 private_models_key(self._member)
             )
         defaults = decode_private_models(raw) if isinstance(raw, bytes) else {}
-        for twin_id in self._known.twins.keys() & twin_ids:
-            model, series = self._comparison.model_of(twin_id), self._known.twins[twin_id].series
-            names = [fleet_name(self._comparison.models[twin_id])]
+        self._comparison.has_private_models = bool(defaults)
+        for twin_id in self._known.twins.keys() & new_models.keys():
+            route, series = self._staging.routes.get(twin_id), self._known.twins[twin_id].series
+            model = self._comparison.library.get(route.model if route else new_models[twin_id])
+            names = [fleet_name(new_models[twin_id])]
             names += [each for each in defaults if model and model.compiled.is_a(each)]
             default = next((defaults[each] for each in names if each in defaults), None)
             readers, days = (default.readers, default.keep_days) if default else ((), 0)
@@ -215,9 +225,7 @@ class PrivatePlan:
         unheeded = (self._chooser.unheeded(self._terms(it), it.twin_id) for it in complete)
         comparison.warnings += sorted(it for each in unheeded for it in each)[:_LISTED_MAX]
         binder = Binder(self._writer, self._seconds, is_strict=True)
-        new = {
-            it: model for it, model in comparison.models.items() if it not in comparison.existing
-        }
+        new = self._planned_models()
         await binder.plan(binds, new)
         await binder.check_identities(self._staging.privacy.readers)
         if not binder.failures:  # a twin that is yet to be made or migrated cannot be tried

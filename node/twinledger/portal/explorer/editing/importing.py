@@ -42,6 +42,8 @@ _LIBRARIES: Final = {
     "Brick": ("rdflib", "brick"),
 }
 """The formats that need a library, each with its extra."""
+_FOR_ONE_FILE: Final = ("public", "create_missing")
+"""The options that let an import publish. The next file may have a mistyped name or id."""
 _ADVICE: Final = {
     Code.MISSING_EXTRA: "Ask the mirror's operator to install it, or save a table as CSV.",
     Code.FILE_AMBIGUOUS: "Fill in the fields above, and show the plan again.",
@@ -313,8 +315,8 @@ class _ImportPage:
             self._file.release()
             self._last_file = None
             if not self._outcome.is_deleted:
-                if texts.get("public"):  # that was said of this file only
-                    self._draw_options({**texts, "public": ""}, [])
+                if any(map(texts.get, _FOR_ONE_FILE)):
+                    self._draw_options({**texts, **dict.fromkeys(_FOR_ONE_FILE, "")}, [])
                 with self._outcome.clear():
                     _result(result, planned.plan)
 
