@@ -10,7 +10,7 @@ from typing import Any
 import requests
 from websockets.sync.client import ClientConnection, connect
 
-from tests.integration.inputs.rows import ERASED, PRIVATE, Row
+from tests.integration.inputs.rows import Row
 from tests.support.cli.user import WITHIN_S
 from tests.support.mirror.sockets import SOCKET, read_until
 from twinledger.client import Code
@@ -99,8 +99,6 @@ def enter(page: Page, row: Row) -> Code | None:
     field, form = page.wait_for(_is_field), page.wait_for(lambda it: it["tag"] == "form")
     fields = json.dumps({"name": row.name, field["name"]: _typed(page, field, row)})
     answer = page.wait_for(_is_answer, page.fire(form, fields))
-    if row.path in (PRIVATE, ERASED) and _code(page, answer) is Code.VALUE_CHANGED:
-        answer = page.wait_for(_is_answer, page.fire(form, fields))  # it says once that it exists
     while answer["tag"] == "button":
         answer = page.wait_for(_is_answer, page.fire(answer))
     return _code(page, answer)

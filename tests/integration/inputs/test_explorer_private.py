@@ -100,8 +100,9 @@ def test_a_new_series_beside_a_private_one_is_public_only_by_choice(rig: Rig):
         press(page, "Add a value")
         assert "It stays private." in read(page, "Review")
         page.choose("Value", "telemetry")
-        review(page, "61", name="pluse", readers="As already set")
-        assert "declare it public" in read(page, "PROPERTY_IS_PRIVATE")
+        assert "As already set" not in read(page, "Choose…")
+        review(page, "61", name="pluse", readers="")
+        read(page, "choose who can read it")
         review(page, "61", name="steps", readers="Public: every member, for ever")
         assert "reaches every member" in read(page, "You sign")
         button = review(page, "36.5", name="heat", readers="Private, like pulse")
@@ -111,6 +112,28 @@ def test_a_new_series_beside_a_private_one_is_public_only_by_choice(rig: Rig):
     follow(rig)
     heat = rig.get("/twins/eve/values/heat", "nurse")
     assert (heat["value"], "segment_height" in heat) == (36.5, True)
+
+
+def test_a_reading_of_a_private_model_needs_no_choice(rig: Rig):
+    rig.write(op.set_private_model("Cot", NURSE), op.create_twin("cot", model="Cot"))
+    follow(rig)
+    with page_of(rig, "porter", "/twins/cot") as page:
+        press(page, "Add a value")
+        page.choose("Value", "telemetry")
+        usual = "Private, as set for its model"
+        assert "Public: every member" not in read(page, usual)
+        assert review(page, "61", name="pulse", readers=usual)["tag"] == "button"
+
+
+def test_a_new_field_of_an_object_is_not_taken_for_a_change_by_somebody_else(rig: Rig):
+    rig.write(op.create_twin("ward", set={"site": {"town": "Ulm"}}))
+    follow(rig)
+    with page_of(rig, "porter", "/twins/ward") as page:
+        press(page, "Add a value")
+        page.choose("Type", "double")
+        page.fire(review(page, "5", name="site/price", readers=""))
+        read(page, "Done")
+    assert rig.ledger.twins.get("ward").reported == {"site": {"town": "Ulm", "price": 5.0}}
 
 
 def test_the_correction_of_a_reading_from_the_public_time_says_so(rig: Rig):

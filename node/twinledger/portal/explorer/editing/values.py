@@ -29,10 +29,12 @@ from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import twins as actions
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.content.records import Content
+from twinledger.twins.private.defaults import find_default
 
 _OPTIONS_MAX: Final = 500
 _QUOTED_MAX: Final = 500
 _PUBLIC: Final = "Public: every member, for ever"
+_AS_SET: Final = "As already set"
 _SECTIONS: Final = {
     "reported": "A property",
     "desired": "A desired value",
@@ -65,9 +67,12 @@ def _load(view: View, twin_id: str) -> tuple[TwinDetail, Vocabulary, rights.Righ
     )
 
 
+def _mark(twin: TwinDetail, key: str) -> frozenset[object]:
+    return actions.mark_of(key, {held.key: held.value for held in twin.properties}, twin.contents)
+
+
 async def _stored(visit: Visit, twin: TwinDetail, key: str) -> Stored:
-    public = {each.key: each.value for each in twin.properties}
-    mark = actions.mark_of(key, public, twin.contents)
+    public, mark = {each.key: each.value for each in twin.properties}, _mark(twin, key)
     private = next((each for each in twin.contents if each.path == key), None)
     if private is None or (private.erased and key in public):
         return Stored(public.get(key, ABSENT), None, mark)
@@ -108,10 +113,9 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
 
 def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
     """Returns the choices of who gets a new reading, by their words. The first is the default."""
-    if consortium.protocol_in_force(view) < 3:  # noqa: PLR2004
-        return {}
     has_private = twin.contents or twin.private_series
-    usual = "As already set" if has_private else "Every member, unless its model is private"
+    if consortium.protocol_in_force(view) < 3:  # noqa: PLR2004
+        return dict.fromkeys((_AS_SET, _PUBLIC), AS_BOUND) if has_private else {}
     current = ((it.key, it.bindings[-1]) for it in bindings.of_twin(view, twin.id))
     known = {
         Privacy(it.standing_readers, it.keep_days): words.key(key)
@@ -119,12 +123,14 @@ def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
         if not (it.erased or it.sold)
     }
     members = audiences_of(view, twin.id).values()
-    return {
-        usual: AS_BOUND,
+    private = {
         **{f"Private, like {name}": each for each, name in known.items()},
         **{f"Private: {reader_names(each)}": Privacy.of(each, None) for each in members},
-        _PUBLIC: AS_BOUND,
     }
+    if find_default(view.state, twin.owner, twin.model):
+        return {"Private, as set for its model": AS_BOUND, **private}
+    usual = _AS_SET if has_private else "Every member, unless its model is private"
+    return {usual: AS_BOUND, **private, _PUBLIC: AS_BOUND}
 
 
 def _addable(twin: TwinDetail, model: Vocabulary) -> list[str]:
@@ -157,7 +163,7 @@ class _ValueForm:
     ) -> None:
         self._visit, self._id, self._model = visit, twin.id, model
         self._key, self._drawn, self._seen = key, stored, {key: stored}
-        self._audiences = audiences
+        self._twin, self._audiences = twin, audiences
         self._has_private = bool(twin.contents or twin.private_series)
         shapes, label = Shapes(model), "Its value" if key in _SECTIONS else model.name(key)
         shape = shapes.of_key(key)
@@ -191,6 +197,8 @@ class _ValueForm:
             options = {each: each for each in self._audiences}
             if self._key in twin.values:
                 elements.line("This series is public so far.")
+            elif options.pop(_AS_SET, None):  # nothing is set for a new series
+                options = {"": "Choose…"} | options
             forms.select("Who can read it", "readers", options, next(iter(options)))
             elements.note("Your choice also holds for its later readings.")
 
@@ -251,8 +259,10 @@ class _ValueForm:
     async def _unchanged(self, key: str) -> Stored:
         """Returns a key as it is now. Raises VALUE_CHANGED once for each change by others."""
         newest = await _stored(self._visit, await self._visit.ask(twins.get, self._id), key)
-        seen, self._seen = self._seen.get(key, _NOTHING), {key: newest}
-        if newest.mark != seen.mark:
+        # A typed name is compared with the twin for which the form was opened.
+        mark = self._seen[key].mark if key in self._seen else _mark(self._twin, key)
+        self._seen = {key: newest}
+        if newest.mark != mark:
             now = "different"
             if newest.value is not ABSENT:
                 now = shortened(wording.whole(self._model, key, newest.value), _QUOTED_MAX)
