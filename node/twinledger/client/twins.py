@@ -463,6 +463,10 @@ class Twins(TwinSeries):
 
         A short name as `model` stands for all versions of that model, and for the free label. With
         `subtypes` the list includes subtypes and later versions; without, a warning names them.
+
+        Raises:
+            LedgerError: BAD_FILTER for an unknown `owner`, or a `model` that is neither registered
+                nor a twin's label. `label:NAME` gives an empty list instead.
         """
         request = twin_requests.listing(prefix, owner, model, only_active, after)
         listing = Listing(self._session, self._reads, request, subtypes=subtypes)

@@ -171,7 +171,8 @@ def _keys_of(twin: Twin) -> list[str]:
 async def _examples(ledger: Ledger, model: str, count_max: int) -> list[Twin]:
     twins = list[Twin]()
     listing = ledger.twins.list(owner=company_of(ledger), model=explicit_name(model))
-    with redirected(lambda _: None):  # it is meant that other versions are left out
+    # It is meant that other versions are left out, and the caller refuses an unknown model.
+    with redirected(lambda _: None), suppress_codes(Code.BAD_FILTER):
         async with aclosing(listing):
             while len(twins) < count_max and (twin := await anext(listing, None)):
                 twins.append(twin)

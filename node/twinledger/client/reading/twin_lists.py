@@ -20,10 +20,17 @@ from twinledger.client.reading.twin_requests import matches
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
+from twinledger.consortium.storing import DEAD_MEMBERS
 from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.untrusted import excerpt
 from twinledger.twins.models.family import Families
-from twinledger.twins.models.naming import LABEL_PREFIX, ModelNames, may_be_short_name
+from twinledger.twins.models.naming import (
+    LABEL_PREFIX,
+    ModelNames,
+    may_be_short_name,
+    unknown_model,
+)
 from twinledger.v1.consortium_service_pb2 import ListModelsRequest
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 
@@ -55,12 +62,22 @@ class Listing:
         return matches(twin, self._request) and (not self._family or twin.model in self._family)
 
     async def summaries(self, *, as_hints: bool = False) -> AsyncGenerator[TwinSummary]:
-        """Yields the twins in the order of their ids; with `as_hints` they are not proven."""
-        if self._request.model:
-            await self._choose_models(self._request.model)
+        """Yields the twins in the order of their ids; with `as_hints` they are not proven.
+
+        Raises:
+            LedgerError: BAD_FILTER instead of an empty list, if its model or owner is unknown.
+        """
+        if model := self._request.model:
+            await self._choose_models(model)
+        is_empty = True
         async with aclosing(self.after(self._request.after_id, as_hints=as_hints)) as twins:
             async for twin in twins:
+                is_empty = False
                 yield twin
+        if is_empty and model:
+            await _require_model(PlainReads(self._session), model)
+        if is_empty and self._request.owner:
+            await _require_member(PlainReads(self._session), self._request.owner)
 
     async def _choose_models(self, name: str) -> None:
         """Has the request ask for what a name stands for. Raises AmbiguousModel."""
@@ -87,6 +104,32 @@ class Listing:
             async for twin in twins:
                 if not self._family or twin.model in self._family:
                     yield twin
+
+
+async def _require_model(reads: Reads, name: str) -> None:
+    """Raises BAD_FILTER unless a name is a registered model's, or a label that is used or meant."""
+    if name.startswith(LABEL_PREFIX):
+        return
+    registered = await model_parents(reads)
+    if not ModelNames(registered).matching(name).isdisjoint(registered):
+        return
+    async with aclosing(reads.summaries(ListTwinsRequest(model=name, page_size=1))) as twins:
+        if await anext(twins, None) is None:
+            raise unknown_model(name)
+
+
+async def _require_member(reads: Reads, name: str) -> None:
+    """Raises BAD_FILTER for a name that no member has or had."""
+    state = await reads.consortium(None, allow_uncertified=True)
+    if any(member.name == name for member in state.consortium.members):
+        return
+    removal = None
+    with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
+        removal = await reads.state_record(DEAD_MEMBERS + name.encode())
+    if removal is None:
+        members = some([member.name for member in state.consortium.members])
+        detail = f"there is no member {excerpt(name)}"
+        raise LedgerError(Code.BAD_FILTER, detail, next_step=f"The members are {members}.")
 
 
 async def whole_twins(reads: Reads, listing: Listing) -> AsyncGenerator[Twin]:

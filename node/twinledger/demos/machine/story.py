@@ -251,7 +251,7 @@ async def has_readings(ledger: Ledger, count: int) -> bool:
 
 async def work_orders(ledger: Ledger) -> set[str]:
     """Returns the ids of the work orders."""
-    return {each.id async for each in ledger.twins.summaries(model="WorkOrder")}
+    return {each.id async for each in ledger.twins.summaries(model="label:WorkOrder")}
 
 
 def narrate(stage: Stage, time: datetime, event: str) -> None:

@@ -42,6 +42,7 @@ def page(
     after: str | None = None,
     shows_units: bool = True,
     is_file: bool = False,
+    requires_columns: bool = False,
 ) -> Page[ListedTwin]:
     """Returns a page of twins.
 
@@ -55,6 +56,8 @@ def page(
         after: The previous page's `next`.
         shows_units: Whether the reader gets the unit of each value.
         is_file: Whether the reader gets all pages, but no `ListedTwin.private`.
+        requires_columns: Whether an unknown column is refused. Otherwise it gets a warning, so
+            that a saved view outlives one of its columns.
 
     Raises:
         LedgerError: BAD_FILTER, BAD_CURSOR, BAD_REQUEST or UNIT_MISMATCH.
@@ -71,6 +74,8 @@ def page(
         return paging.page(items, last)
     blank = [path for path in columns if not items or any(path not in t.values for t in items)]
     notes = warnings.of_list(view, where, sort.removeprefix("-"), blank, is_empty=not items)
+    if requires_columns:
+        warnings.require_columns(view, where, blank)
     notes += tuple(warnings.of_bare_columns(view, where, () if shows_units else columns))
     if is_file:
         notes = (*dict.fromkeys((*notes, *warnings.of_private_columns(view, where, columns))),)

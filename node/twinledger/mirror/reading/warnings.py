@@ -38,7 +38,7 @@ from twinledger.mirror.reading.sql.private import gaps, latest
 from twinledger.mirror.reading.sql.selecting import Selection, resolved
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.phrases import capital
-from twinledger.twins.models.naming import LABEL_PREFIX
+from twinledger.twins.models.naming import LABEL_PREFIX, unknown_model
 
 _NAMED_MAX: Final = 10
 _LENGTH_MAX: Final = 2_000
@@ -98,6 +98,12 @@ def of_list(
             notes.append(f"{capital(unknown)}.")
         notes += chain(_of_private(scope, path), _of_split(scope, path))
     return _finished(notes)
+
+
+def require_columns(view: View, where: Filter, paths: Iterable[str]) -> None:
+    """Raises BAD_FILTER for an unknown column, as for the path of a filter."""
+    for path in paths:
+        _require_meant(_scope(view, where), path)
 
 
 def of_bare_columns(view: View, where: Filter, paths: Iterable[str]) -> Iterator[str]:
@@ -183,9 +189,7 @@ def _of_model(view: View, name: str, *, subtypes: bool, is_empty: bool) -> Itera
     is_meant = others or name.startswith(LABEL_PREFIX) or not listed.isdisjoint(registered)
     present = view.at(view.newest_height)
     if not (is_meant or Selection.of(present, Filter(model=name)).count(1)):
-        detail = f"there is no model {excerpt(name)}, and no twin that you may see has that label"
-        advice = f"Check the name. If you mean the label, write {LABEL_PREFIX} before it."
-        raise LedgerError(Code.BAD_FILTER, detail, next_step=advice)
+        raise unknown_model(name)
     if left_out and not subtypes:
         advice = "add subtypes=true to include them"
         yield f"Twins of subtypes and later versions are left out: {some_of(left_out)}; {advice}."

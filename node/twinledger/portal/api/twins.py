@@ -137,6 +137,7 @@ async def list_twins(
         columns=paths,
         shows_units=shows_units,
         is_file=options.form != "json",
+        requires_columns=True,
     )
     return await options.answer(asker, "twins", table, page, at)
 

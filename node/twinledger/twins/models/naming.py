@@ -38,6 +38,13 @@ def explicit_name(model: str) -> str:
     return LABEL_PREFIX + model if is_free_label(model) else model
 
 
+def unknown_model(name: str) -> LedgerError:
+    """Returns the refusal of a list for a name that is neither a model's nor a twin's label."""
+    detail = f"there is no model {excerpt(name)}, and no twin that you may see has that label"
+    advice = f"Check the name. If you mean the label, write {excerpt(LABEL_PREFIX + name)}."
+    return LedgerError(Code.BAD_FILTER, detail, next_step=advice)
+
+
 class AmbiguousModel(LedgerError):  # noqa: N818 - named like `InvalidRule`
     """A short name may stand for several things. Its code is BAD_MODEL."""
 

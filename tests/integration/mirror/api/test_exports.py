@@ -23,6 +23,7 @@ READERS = {"csv": pd.read_csv, "parquet": pd.read_parquet}
 def exported(rig: Rig) -> None:
     rig.write(
         *(op.create_twin(f"x-{n}", model="Exported", set={"size": n}) for n in range(7)),
+        op.create_twin("named", set={"id": 7}),
         op.record("x-0", {"flow": [(DAY_US + n * 60_000_000, n / 2) for n in range(7)]}),
     )
 
@@ -60,7 +61,7 @@ def test_pandas_reads_lists_and_samples_by_their_url(rig: Rig, form: str):
         "x-4",
         "x-3",
     ]
-    assert list(read("/twins?model=label:None&columns=id,size,size").columns)[4:6] == [
+    assert list(read("/twins?id=named&columns=id,size,size").columns)[4:6] == [
         "retired",
         "id:value",
     ]
@@ -113,6 +114,14 @@ def test_no_export_is_sent_with_a_version_of_http_that_cannot_mark_its_end(rig: 
     with socket.create_connection(("127.0.0.1", int(rig.url.rpartition(":")[2]))) as connection:
         connection.sendall(b"GET /api/v1/twins?format=csv HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n")
         assert connection.recv(12) == b"HTTP/1.1 400"
+
+
+@pytest.mark.parametrize("form", ["json", "csv"])
+def test_an_unknown_column_is_refused_unless_its_prefix_shows_that_it_is_meant(rig: Rig, form):
+    refusal = rig.request(f"/twins?columns=bth&format={form}")
+    assert refusal.status_code == 400
+    assert "BAD_FILTER" in refusal.text
+    assert rig.request(f"/twins?columns=reported/bth&format={form}").status_code == 200
 
 
 def test_an_export_that_cannot_begin_has_an_ordinary_error(rig: Rig):
