@@ -52,7 +52,7 @@ async def import_until_killed(file: str, twin: str) -> None:
         os.kill(os.getpid(), signal.SIGTERM) if next(numbers) else remove(*arguments)
     )
     async with connect(**access()) as ledger:
-        await ledger.imports.load(file, twin=twin)
+        await ledger.imports.load(file, twin=twin, create_missing=True)
 
 
 def outbox() -> Outbox:

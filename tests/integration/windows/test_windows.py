@@ -149,7 +149,6 @@ def test_an_import_takes_a_pattern_a_pipe_and_a_time_zone(windows) -> None:
 def test_an_import_that_was_killed_is_completed_without_doubles(windows) -> None:
     numbers = range(9_000)
     (windows.folder / "long.csv").write_bytes(table(numbers).encode())
-    ask(windows, "twin create resumed")
     windows.run(PROGRAMS, "import_until_killed", "long.csv", "resumed", status=signal.SIGTERM)
     in_flight = "drive_c/users/*/AppData/Local/twinledger/imports/*/*-*"
     assert [*windows.prefix.glob(in_flight)]
