@@ -51,7 +51,7 @@ class Site:
 
     def plan(self, options, **files):
         write(self.folder, **files)
-        return self.ledger.imports.plan(self.folder, twin=self.twin, **options)
+        return self.ledger.imports.plan(self.folder, twin=self.twin, create_missing=True, **options)
 
     def run(self, options, **files):
         self.ledger.imports.run(self.plan(options, **files))

@@ -179,7 +179,9 @@ def test_a_model_with_other_content_is_a_conflict_and_the_ledgers_version_counts
 def test_a_register_completes_a_twin_that_samples_created_and_both_plans_name_the_lost_label(
     file, ledger
 ):
-    samples = ledger.imports.plan(file("time,flow", "2026-03-01T08:00:00Z,1"), twin="early")
+    samples = ledger.imports.plan(
+        file("time,flow", "2026-03-01T08:00:00Z,1"), twin="early", create_missing=True
+    )
     assert "a free label cannot be added later" in str(samples)
     ledger.imports.run(samples)
     plan = ledger.imports.plan(file("Tag,Type,kW", "early,Blower,3"), id="Tag", model_column="Type")
@@ -274,7 +276,11 @@ def test_the_advised_rename_of_a_series_is_exact_and_never_joins_two(file, ledge
     series = (content("Telemetry", each, schema="double") for each in ("temp", "flow"))
     model = file(json.dumps(interface(*series, model_id="dtmi:utility:Kiln;1")), name="kiln.json")
     name = file("time,Temp (°C),flow (in),flow (out)", "2026-03-01T08:00Z,1,2,3")
-    text = str(ledger.imports.plan(name, model, twin="kiln", model="dtmi:utility:Kiln;1"))
+    text = str(
+        ledger.imports.plan(
+            name, model, twin="kiln", model="dtmi:utility:Kiln;1", create_missing=True
+        )
+    )
     assert "add --rename 'Temp (°C)=temp'" in text
     assert "=flow" not in text
 
@@ -301,7 +307,8 @@ def random_file(kind, chance, prefix):
         "samples": (
             ["time,twin,a,b,Quality"],
             lambda: f"{time()},{twin()},{value()},{value()},{chance.choice(['ok'] * 5 + ['bad'])}",
-            {"twin_column": "twin", "time": "time", "quality": "Quality", "good": "ok"},
+            {"twin_column": "twin", "time": "time", "quality": "Quality", "good": "ok"}
+            | {"create_missing": True},
         ),
         "register": (["Tag,a,Room"], lambda: f"{twin()},{value()},{twin()}", REGISTER),
         "links": (
