@@ -4,18 +4,24 @@ A node refuses a new public name on a twin with private data, and any write to a
 exist. An import creates the twin first, and so would pass both checks with a mistyped id.
 """
 
+import logging
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import PrivateNames
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.plan import Choices
-from twinledger.client.reading.holders import may_hold_private_data
+from twinledger.client.reading.holders import Holders
+from twinledger.client.sending.trusted import trusted_answers
 from twinledger.exchange.records import TwinEntry, advising
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
+from twinledger.v1.content_service_pb2 import ListHeldRequest
+from twinledger.v1.operator_service_pb2 import GetStatusRequest
 
 _PRIVATE_ELSEWHERE: Final = advising(
     "the twin is new, and would publish a name that is private on another twin of this import, so"
@@ -31,6 +37,8 @@ _NOT_ASKED_FOR: Final = advising(
     "create_missing",
     Code.TWIN_NOT_FOUND,
 )
+
+_logger = logging.getLogger(__name__)
 
 
 class Doubt(NamedTuple):
@@ -65,9 +73,38 @@ async def doubtful_twins(
     if choices.create_missing or not implied:
         return doubts
     is_known = bool(private_names) or comparison.has_private_models
-    if is_known or await may_hold_private_data(session, timeout_seconds):
+    if is_known or await _may_hold_private_data(session, timeout_seconds):
         doubts |= dict.fromkeys(implied, Doubt(_NOT_ASKED_FOR))
     return doubts
+
+
+async def _may_hold_private_data(session: Session, seconds: float | None) -> bool:
+    """Returns whether the own member holds private values, files or samples; True in doubt.
+
+    Its own node tells operators too. Other nodes tell only admins and auditors.
+    """
+    holders = Holders(session)
+    for node in holders.nodes(()):
+        try:
+            status = await node.operator.GetStatus(GetStatusRequest(), timeout=ATTEMPT_SECONDS)
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+            _logger.info("no status of the own node: %s", holders.failure(node, error).summary)
+            continue
+        if status.HasField("holds_content"):
+            return bool(status.holds_content or status.HasField("private_series"))
+
+    async def holds_any(node: RemoteNode, attempt_seconds: float) -> bool:
+        request = ListHeldRequest(member=holders.own)
+        page = await node.content.ListHeld(request, timeout=attempt_seconds)
+        return any((page.paths, page.next_after, page.sole_collections, page.shared_collections))
+
+    try:
+        answers = await trusted_answers(session, holds_any, bool.to_bytes, seconds)
+    except LedgerError as error:
+        if error.code not in (Code.ACCESS_DENIED, Code.NODE_NOT_TRUSTED):
+            raise
+        return True
+    return answers[0]
 
 
 def _private_names(comparison: Comparison) -> PrivateNames:

@@ -1,13 +1,12 @@
 """Finds the nodes of members. Unlike other calls, one about content cannot go to any node."""
 
 import asyncio
-import logging
 from collections.abc import AsyncGenerator, Iterable
 from typing import Any, Final
 
 import grpc.aio
 
-from twinledger.client.connection.attempts import ATTEMPT_SECONDS, Deadline, Pauses
+from twinledger.client.connection.attempts import Deadline, Pauses
 from twinledger.client.connection.failures import (
     RETRYABLE,
     NotSigned,
@@ -17,11 +16,9 @@ from twinledger.client.connection.failures import (
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.records.content import HeldPath
-from twinledger.client.sending.trusted import trusted_answers
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1.content_service_pb2 import ListHeldRequest, ListHeldResponse
-from twinledger.v1.operator_service_pb2 import GetStatusRequest
 
 _FINAL: Final = frozenset(
     {
@@ -35,8 +32,6 @@ _FINAL: Final = frozenset(
     }
 )
 """Refusals that every honest holder would repeat."""
-
-_logger = logging.getLogger(__name__)
 
 
 class Holders:
@@ -84,35 +79,6 @@ class Holders:
     def is_final(self, node: RemoteNode, failure: LedgerError) -> bool:
         """Returns whether a refusal spares other members the question: only the own is believed."""
         return failure.code in _FINAL and self.is_own(node)
-
-
-async def may_hold_private_data(session: Session, seconds: float | None) -> bool:
-    """Returns whether the own member holds private values, files or samples; True in doubt.
-
-    Its own node tells operators too. Other nodes tell only admins and auditors.
-    """
-    holders = Holders(session)
-    for node in holders.nodes(()):
-        try:
-            status = await node.operator.GetStatus(GetStatusRequest(), timeout=ATTEMPT_SECONDS)
-        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
-            _logger.info("no status of the own node: %s", holders.failure(node, error).summary)
-            continue
-        if status.HasField("holds_content"):
-            return bool(status.holds_content or status.HasField("private_series"))
-
-    async def holds_any(node: RemoteNode, attempt_seconds: float) -> bool:
-        request = ListHeldRequest(member=holders.own)
-        page = await node.content.ListHeld(request, timeout=attempt_seconds)
-        return any((page.paths, page.next_after, page.sole_collections, page.shared_collections))
-
-    try:
-        answers = await trusted_answers(session, holds_any, bool.to_bytes, seconds)
-    except LedgerError as error:
-        if error.code not in (Code.ACCESS_DENIED, Code.NODE_NOT_TRUSTED):
-            raise
-        return True
-    return answers[0]
 
 
 async def held_paths(session: Session, member: str) -> AsyncGenerator[HeldPath]:
