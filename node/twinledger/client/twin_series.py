@@ -3,6 +3,7 @@
 import functools
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from datetime import date
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 from twinledger.arguments.checking import checked_methods
@@ -14,6 +15,7 @@ from twinledger.client.private_series.privacy import Keep, Privacy
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.shortenings import Shortening
 from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.consent import Consent, consenting, declared_paths
 from twinledger.client.wire import Value
@@ -31,11 +33,13 @@ if TYPE_CHECKING:
     from twinledger.client.correcting import periods
     from twinledger.client.delivery import batcher as batcher_module
     from twinledger.client.delivery import recording
+    from twinledger.client.private_series import shortening
     from twinledger.client.reading import twin_rules
 else:
     corrector_module = deferred("twinledger.client.correcting.corrector")
     periods = deferred("twinledger.client.correcting.periods")
     series_reads = deferred("twinledger.client.series_reads")
+    shortening = deferred("twinledger.client.private_series.shortening")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
     batcher_module = deferred("twinledger.client.delivery.batcher")
     recording = deferred("twinledger.client.delivery.recording")
@@ -220,6 +224,26 @@ class TwinSeries:
         missing. They outlive the samples' blocks. `partial` is as in `samples`.
         """
         return await self._series(twin_id, series, partial).corrections(start, end)
+
+    async def shorten(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        keep: Keep,
+        copy: str | Path,
+        *,
+        dry_run: bool = False,
+    ) -> Shortening:
+        """Shortens the retention of a private series, also for the samples that it has.
+
+        It needs an admin of the owner, who becomes the author of the samples that stay. Writers get
+        ACCESS_DENIED meanwhile. `copy` is a new file, which holds those samples until they are
+        recorded again. If the call fails and leaves that file, record it to complete the series.
+        With `dry_run` it changes nothing.
+        """
+        client = self._session, self._writer, self._reads
+        shortener = shortening.Shortener(*client, twin_id, series, keep)
+        return await (shortener.simulate() if dry_run else shortener.apply(Path(copy)))
 
     def batcher(
         self,

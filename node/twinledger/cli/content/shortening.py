@@ -54,7 +54,7 @@ def shorten(
 
     def run(*, dry_run: bool) -> Shortening:
         return connection.run(
-            lambda ledger: ledger.content.shorten(twin_id, series, keep, copy, dry_run=dry_run)
+            lambda ledger: ledger.twins.shorten(twin_id, series, keep, copy, dry_run=dry_run)
         )
 
     def outcome(shortening: Shortening) -> str:

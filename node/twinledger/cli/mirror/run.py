@@ -17,11 +17,11 @@ from twinledger.cli.mirror.options import (
     require_known_variables,
     source_of,
 )
-from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.advice import DEVNET_VARIABLE, next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, rare_option
-from twinledger.cli.shell.profiles import DEVNET_VARIABLE, from_environment
+from twinledger.cli.shell.profiles import from_environment
 from twinledger.devnet.layout import Layout
 from twinledger.devnet.mirror import is_wanted_open
 from twinledger.files import platform

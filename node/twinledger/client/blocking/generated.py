@@ -746,6 +746,21 @@ class SyncTwins:
             self._async.corrections(twin_id, series, start, end, partial=partial)
         )
 
+    def shorten(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        keep: Keep,
+        copy: str | Path,
+        *,
+        dry_run: bool = False,
+    ) -> Shortening:
+        """Shortens the retention of a private series, also for the samples that it has.
+
+        See `Twins.shorten`.
+        """
+        return self._thread.run(self._async.shorten(twin_id, series, keep, copy, dry_run=dry_run))
+
     def batcher(
         self,
         *,
@@ -1186,21 +1201,6 @@ class SyncContents:
                 timeout_seconds=timeout_seconds,
             )
         )
-
-    def shorten(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        keep: str | timedelta,
-        copy: str | Path,
-        *,
-        dry_run: bool = False,
-    ) -> Shortening:
-        """Shortens the retention of a private series, also for the samples that it has.
-
-        See `Contents.shorten`.
-        """
-        return self._thread.run(self._async.shorten(twin_id, series, keep, copy, dry_run=dry_run))
 
     def status(
         self, twin_id: TwinName, name: PathName = "", *, timeout_seconds: Seconds | None = None

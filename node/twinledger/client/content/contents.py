@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from datetime import timedelta
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -29,7 +28,6 @@ from twinledger.client.records.content import (
     SeriesStatus,
 )
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.shortenings import Shortening
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
@@ -43,7 +41,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of
-from twinledger.twins.state_keys import series_leaf_key
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:
@@ -53,7 +50,6 @@ if TYPE_CHECKING:
         logged_events,
         selecting,
         series_status,
-        shortening,
         staging,
     )
     from twinledger.client.content import status as content_status
@@ -64,7 +60,6 @@ else:
     fhir_guards = deferred("twinledger.client.content.fhir.guards")
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
-    shortening = deferred("twinledger.client.content.shortening")
     staging = deferred("twinledger.client.content.staging")
     content_status = deferred("twinledger.client.content.status")
     series_status = deferred("twinledger.client.content.series_status")
@@ -413,29 +408,6 @@ class Contents:
             self, twin_id, name, timeout_seconds, len(authors), to_erase=True
         )
         return await self._apply(selection.erasing(), timeout_seconds, authors, dry_run)
-
-    async def shorten(
-        self,
-        twin_id: TwinName,
-        series: PathName,
-        keep: str | timedelta,
-        copy: str | Path,
-        *,
-        dry_run: bool = False,
-    ) -> Shortening:
-        """Shortens the retention of a private series, also for the samples that it has.
-
-        It needs an admin of the owner, who becomes the author of the samples that stay. Writers get
-        ACCESS_DENIED meanwhile. `copy` is a new file, which holds those samples until they are
-        recorded again. If the call fails and leaves that file, record it to complete the series.
-        With `dry_run` it changes nothing.
-        """
-        refuse_if_asking("it would hold samples of a private series")
-        if not (days := keep_days(keep)):
-            raise LedgerError(Code.BAD_REQUEST, "keeping samples for ever shortens nothing")
-        select = partial(selected, self, twin_id, series_leaf_key(series), None, to_erase=True)
-        shortener = shortening.Shortener(self._writer, self._reads, select, twin_id, series, days)
-        return await (shortener.simulate() if dry_run else shortener.apply(Path(copy)))
 
     async def _apply(
         self,

@@ -7,7 +7,7 @@ from twinledger.ledger.frozen import frozen
 
 @frozen
 class Shortening:
-    """What `Contents.shorten` has done, or would do.
+    """What `Twins.shorten` has done, or would do.
 
     Attributes:
         kept_from_us: The samples before this time are destroyed; microseconds since 1970.

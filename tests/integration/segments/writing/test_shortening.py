@@ -9,8 +9,8 @@ from tests.integration.segments.writing.looking import INSURER, refused, values
 from tests.support.cli.commands import invoke
 from tests.support.cli.user import User
 from twinledger.client import Code, LedgerError, Permission
-from twinledger.client.content import shortening
 from twinledger.client.internal.writing import PrivateWrite
+from twinledger.client.private_series import shortening
 from twinledger.connectors import Outbox, Reading
 from twinledger.ledger.catalogue.steps import Step
 
@@ -104,7 +104,7 @@ def test_a_sample_sent_just_before_the_erasure_is_refused_and_taken_afterwards(
                 await ledger.twins.record(aged, late)
 
     while_closed(lambda: asyncio.run(record()))
-    assert clinic.content.shorten(aged, "pulse", "30d", copy).kept == 1
+    assert clinic.twins.shorten(aged, "pulse", "30d", copy).kept == 1
     site.client(writer).twins.record(aged, late)
     assert (values(clinic, aged), clinic.access.policy(aged).rules) == ([60, 61], ())
 
@@ -118,7 +118,7 @@ def test_an_outbox_delivers_its_young_readings_after_a_shortening(site, clinic, 
             return outbox.status()
 
     old, young = (Reading(aged, "pulse", site.now - timedelta(age), age) for age in (50, 1))
-    clinic.content.shorten(aged, "pulse", "30d", copy)
+    clinic.twins.shorten(aged, "pulse", "30d", copy)
     assert asyncio.run(deliver(old, young)).discarded == 1
     assert values(clinic, aged) == [60, 1]
     clinic.content.erase(aged, "telemetry/pulse")
@@ -136,7 +136,7 @@ def test_a_shortening_that_is_overtaken_erases_nothing_and_lets_writers_in_again
 
     while_closed(lambda: asyncio.run(share()))
     with refused(Code.BAD_REQUEST, "samples with other readers"):
-        clinic.content.shorten(aged, "pulse", "30d", copy)
+        clinic.twins.shorten(aged, "pulse", "30d", copy)
     clinic.twins.record(aged, {"pulse": [(site.now, 61)]})
     assert (values(clinic, aged), copy.exists()) == ([77, 60, 61], False)
 
@@ -144,14 +144,14 @@ def test_a_shortening_that_is_overtaken_erases_nothing_and_lets_writers_in_again
 def test_a_shortening_lifts_no_denial_of_the_owner(clinic, aged, copy):
     clinic.access.revoke(aged, "everyone", [Permission.CORRECT], path="telemetry/pulse")
     with refused(Code.BAD_REQUEST, "has a denial for everyone"):
-        clinic.content.shorten(aged, "pulse", "30d", copy)
+        clinic.twins.shorten(aged, "pulse", "30d", copy)
     assert len(clinic.access.policy(aged).rules) == 1
 
 
 def test_a_shortening_needs_an_admin_and_a_new_file(site, clinic, aged, copy):
     with refused(Code.ACCESS_DENIED):
-        site.client(GATEWAY).content.shorten(aged, "pulse", "30d", copy)
+        site.client(GATEWAY).twins.shorten(aged, "pulse", "30d", copy)
     copy.write_text("mine")
     with refused(Code.BAD_REQUEST, "Name a new file"):
-        clinic.content.shorten(aged, "pulse", "30d", copy)
+        clinic.twins.shorten(aged, "pulse", "30d", copy)
     assert (values(clinic, aged), copy.read_text()) == ([77, 60], "mine")

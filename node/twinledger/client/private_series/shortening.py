@@ -12,27 +12,31 @@ delivers the readings that waited meanwhile.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
-from twinledger.client.content.changing import Selection
+from twinledger.client.content.contents import Contents, selected
+from twinledger.client.content.opening import Opener
 from twinledger.client.delivery.private.single import PrivateWrite
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
-from twinledger.client.private_series.privacy import AS_BOUND
+from twinledger.client.private_series.privacy import AS_BOUND, Keep
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.shortenings import Shortening
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.series_reads import SeriesReader
 from twinledger.exchange.tables.series_file import sample_lines
 from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
+from twinledger.inputs.durations import keep_days
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US, HOUR_US
@@ -54,26 +58,23 @@ _NAME_SHORTER: Final = "Name a --keep that does not reach back so far, or wait u
 
 
 class Shortener:
-    """One shortening of one series. `select` reads the newest twin, ready for an erasure."""
+    """One shortening of one series."""
 
     def __init__(
-        self,
-        writer: Writer,
-        reads: Reads,
-        select: Callable[[], Awaitable[Selection]],
-        twin_id: str,
-        series: str,
-        keep_days: int,
+        self, session: Session, writer: Writer, reads: Reads, twin_id: str, series: str, keep: Keep
     ) -> None:
-        self._writer, self._reads, self._select = writer, reads, select
-        self._twin_id, self._series, self._keep_days = twin_id, series, keep_days
+        refuse_if_asking("it would hold samples of a private series")
+        self._session, self._writer, self._reads = session, writer, reads
+        self._twin_id, self._series, self._keep_days = twin_id, series, keep_days(keep)
+        if not self._keep_days:
+            raise LedgerError(Code.BAD_REQUEST, "keeping samples for ever shortens nothing")
         self._path = series_leaf_key(series)
         self._subject = f"{series} of {twin_id}"
-        self._kept_from_us = first_kept_day(keep_days, self._now_us) * DAY_US
+        self._kept_from_us = first_kept_day(self._keep_days, self._now_us) * DAY_US
 
     @property
     def _now_us(self) -> int:
-        return self._writer.session.time.now_us
+        return self._session.time.now_us
 
     async def simulate(self) -> Shortening:
         """Raises unless the series can be shortened now. It changes nothing."""
@@ -156,7 +157,7 @@ class Shortener:
 
     async def _kept_samples(self) -> Samples:
         """Returns all samples that the new retention keeps, or raises."""
-        reader = SeriesReader(self._writer.session, self._reads, self._twin_id, self._series)
+        reader = SeriesReader(self._session, self._reads, self._twin_id, self._series)
         from_us, to_us = self._kept_from_us, (self._now_us // DAY_US + 2) * DAY_US
         with redirected(lambda _: None):  # the gaps are judged below
             count = (await reader.totals(from_us, to_us, None)).count
@@ -184,7 +185,8 @@ class Shortener:
 
         It raises unless one new period can stand for all periods that have some of the samples.
         """
-        selection = await self._select()
+        contents = Contents(self._session, self._writer, self._reads, Opener(self._session))
+        selection = await selected(contents, self._twin_id, self._path, None, to_erase=True)
         twin, record = selection.twin, selection.series.records.get(self._series)
         if not (record and (current := record.current)):
             raise LedgerError(Code.SERIES_NOT_BOUND, self._subject)
