@@ -24,6 +24,7 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
 MARCH = "--from 2026-03-01T00:00Z --to 2026-03-02T00:00Z"
 BOTH_READS = pytest.mark.parametrize("how", ["", "--unverified"])
+BEFORE_1_2_0 = pytest.mark.parametrize("release", ["1.0.0", "1.1.0"], indirect=True)
 OF_1_1_0 = pytest.mark.parametrize("release", ["1.1.0"], indirect=True)
 
 
@@ -78,6 +79,7 @@ def test_a_released_client_does_what_needs_nothing_new(site: Site, how: str):
     site.run(*(f"{line} {how}" for line in lines))
 
 
+@BEFORE_1_2_0
 @BOTH_READS
 def test_a_released_client_is_told_to_upgrade_for_a_private_series(site: Site, how: str):
     answers = {}
@@ -92,6 +94,7 @@ def test_a_released_client_is_told_to_upgrade_for_a_private_series(site: Site, h
     assert answers == dict.fromkeys(answers, True)
 
 
+@BEFORE_1_2_0
 @BOTH_READS
 def test_it_says_that_it_shows_only_a_part_of_a_twin_with_a_private_series(site: Site, how: str):
     output = site.run(f"twin get patient {how}")
@@ -99,6 +102,7 @@ def test_it_says_that_it_shows_only_a_part_of_a_twin_with_a_private_series(site:
     assert "(not disclosed)" in site.run(f"twin history patient {how}")
 
 
+@BEFORE_1_2_0
 def test_its_samples_for_a_private_series_reach_no_block(site: Site):
     height = site.net.client().linearize()
     output = site.attempt("twin record patient pulse 72")[1]
@@ -107,6 +111,7 @@ def test_its_samples_for_a_private_series_reach_no_block(site: Site):
     assert site.net.client().linearize() == height
 
 
+@BEFORE_1_2_0
 def test_a_released_verifier_accepts_a_plain_twin_and_no_private_one(site: Site):
     ledger = site.net.client()
     for twin in ("plain", "patient"):

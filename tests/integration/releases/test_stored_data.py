@@ -4,9 +4,7 @@ The release itself writes everything, answers the questions, and stops. Then thi
 """
 
 import asyncio
-import hashlib
 import json
-import math
 import re
 import shutil
 import sqlite3
@@ -19,15 +17,14 @@ from typing import Any
 
 import psycopg
 import pytest
-import requests
 
 from tests.integration.releases import story, story_of_protocol_2
-from tests.support.cli.user import WITHIN_S, until
+from tests.integration.releases.answers import differences, get, is_served
+from tests.support.cli.user import until
 from tests.support.mirror.story import execute
 from tests.support.nodes.accounts import same_head
-from tests.support.releases.programs import ROOT, Program, program
+from tests.support.releases.programs import RELEASES, ROOT, Program, program
 from tests.support.servers.postgres import DATABASES, Postgres, find_programs
-from twinledger.client import Cursor
 from twinledger.connectors.store import Store
 from twinledger.devnet.control import take_down
 from twinledger.devnet.layout import Layout
@@ -42,8 +39,18 @@ SNAPSHOT_HEIGHT = 1200
 """A node keeps the 1,024 blocks before its snapshot, so this leaves it none of the old twins'."""
 PRUNING = f'snapshot_every = {SNAPSHOT_HEIGHT}\nkeep_blocks = 1\narchive = "utility/admin"\n'
 NODES = ("utility-1", "maintenance-1")
-PROGRESS = {"mirror", "version_ranges", "replay_failures"}
+PROTOCOLS = {"1.0.0": 1, "1.1.0": 2, "1.2.0": 3}
+"""The protocol with which each release begins a ledger."""
+PROGRESS = {"mirror", "version_ranges", "replay_failures", "episode_head"}
 """The tables that only say how far a mirror has come."""
+UNDATED = dict.fromkeys(("version", "height", "block_time_us"), 0)
+"""A silence that is not yet an alarm has the date of the newest block at its last check."""
+UNUSED = {
+    *("approval_hand_overs", "custody", "custody_entries", "tree_pages"),
+    *("lake", "lake_files", "moved_days", "moved_stretches"),
+    *("iceberg_namespace_properties", "iceberg_tables"),
+}
+"""The tables of release 1.2.0 that the stories leave empty."""
 USERS_OWN = """CREATE SCHEMA own; CREATE VIEW own.means AS SELECT mean FROM v_totals;
     CREATE VIEW own.numbers AS SELECT number FROM samples;
     GRANT SELECT ON v_totals, samples TO pg_monitor"""
@@ -55,11 +62,15 @@ class Site:
 
     folder: Path
     databases: dict[str, str]
-    has_protocol_2: bool
+    protocol: int
     server: Postgres | None = None
     height: int = 0
     """The last block with a transaction."""
     answers: dict[str, Any] = field(default_factory=dict)
+
+    @property
+    def has_protocol_2(self) -> bool:
+        return self.protocol >= 2
 
     @property
     def layout(self) -> Layout:
@@ -101,6 +112,9 @@ class Site:
     def ask(self, user: Program, mirrors: dict[str, str]) -> dict[str, Any]:
         """Returns the answers of the nodes and the mirrors, by question."""
         self.catch_up(mirrors)
+        if self.protocol >= 3:
+            for url in self.databases.values():
+                until(partial(has_episodes, url, self.height), "the mirror's episodes")
         answers = {line: user.ask(line) for line in self.node_questions}
         for kind, url in mirrors.items():
             for path in self.rest_questions:
@@ -116,21 +130,14 @@ class Site:
         return {name: user.ask(f"verify {name} {chain}") for name in files}
 
 
-def get(url: str, login: str = "ana") -> tuple[int, Any]:
-    with requests.Session() as session:
-        session.trust_env = False
-        answer = session.get(url, auth=(login, story.PASSWORD), timeout=WITHIN_S)
-    if "json" in answer.headers["content-type"]:
-        return answer.status_code, answer.json()
-    return answer.status_code, hashlib.sha256(answer.content).hexdigest()
-
-
-def is_served(url: str) -> bool:
-    return get(url)[0] == 200
-
-
 def connected(url: str) -> closing[Any]:
     return closing(psycopg.connect(url) if "://" in url else sqlite3.connect(url))
+
+
+def has_episodes(url: str, height: int) -> bool:
+    with connected(url) as database:
+        heads = database.execute("SELECT height, unchecked FROM episode_head").fetchall()
+    return any(checked >= height and not unchecked for checked, unchecked in heads)
 
 
 def structure(url: str) -> dict[str, Any]:
@@ -162,51 +169,12 @@ def tables(url: str, height: int) -> dict[str, dict[str, list[str]]]:
             cursor = database.execute(f"SELECT * FROM {name}")
             columns = [each[0] for each in cursor.description]
             rows = [dict(zip(columns, row, strict=True)) for row in cursor]
+            if name == "episode_alarms":
+                rows = [row | UNDATED if row["state"] == "pending" else row for row in rows]
             rows = [row for row in rows if (row.get("height") or 0) <= height]
             rows.sort(key=lambda row: repr([*row.values()]))
             content[name] = {column: [repr(row[column]) for row in rows] for column in columns}
     return content
-
-
-def still_listed(old: Any, path: str) -> Any:
-    """A rule's failure after a correction is no open alarm: the mirror judges the readings."""
-    if path.endswith(("/alarms[1].items", "/alarm-groups[1].items")):
-        return [each for each in old if each.get("newest", each)["name"] != "rule-failed"]
-    return old
-
-
-def without_defaults(new: Any) -> Any:
-    """Leaves out of a rule's text what a release left to its defaults, also in a row's `repr`."""
-    if not isinstance(new, str):
-        return new
-    lines = re.sub(r"(\n|\\n)(edition 1|protects nothing)(?=\n|\\n)", "", new)
-    return lines.replace('for label "', 'for model "').replace('create label "', 'create "')
-
-
-def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str]:
-    """Yields what the new answer lacks or says otherwise.
-
-    It may have further fields, other words in an error, and a greater height: a start adds a block.
-    A sentence of a summary may be followed by further ones. A cursor in a history may lie earlier,
-    so that a stream from it drops nothing of its transaction. A ranking may have further warnings.
-    """
-    old, new = still_listed(old, path), without_defaults(new)
-    if "/ranking/" in path and path.endswith(".warnings"):
-        new = [each for each in new if each in old]
-    if isinstance(old, dict) and isinstance(new, dict):
-        for key in old.keys() - {"message", "next_step"}:
-            before, after = old[key], new.get(key, "(absent)")
-            if not (key == "height" and type(before) is int and newest <= before <= after):
-                yield from differences(before, after, newest, f"{path}.{key}")
-    elif isinstance(old, list | tuple) and isinstance(new, list | tuple) and len(old) == len(new):
-        for index, pair in enumerate(zip(old, new, strict=True)):
-            yield from differences(*pair, newest, f"{path}[{index}]")
-    elif "/history" in path and path.endswith(".cursor") and Cursor.parse(new) < Cursor.parse(old):
-        return
-    elif "/ranking/" in path and type(old) is type(new) is float and math.isclose(old, new):
-        return  # a database adds in any order
-    elif repr(old) != repr(new) and not (".summary[" in path and new.startswith(f"{old} ")):
-        yield f"{path}: {old!r:.200} became {new!r:.200}"
 
 
 def fill(site: Site, release: Path) -> None:
@@ -252,7 +220,7 @@ def start_pruning(settings: Path) -> None:
 def site(release, tmp_path_factory) -> Iterator[Site]:
     """What the release left. Without PostgreSQL the tests of its mirror skip, and no others."""
     folder = tmp_path_factory.mktemp("site")
-    made = Site(folder, {"sqlite": str(folder / "sqlite/mirror.sqlite")}, release.name != "1.0.0")
+    made = Site(folder, {"sqlite": str(folder / "sqlite/mirror.sqlite")}, PROTOCOLS[release.name])
     with ExitStack() as stack:
         if programs := find_programs():
             made.server = stack.enter_context(closing(Postgres(programs)))
@@ -294,9 +262,9 @@ def require(site: Site, kind: str) -> None:
 
 def test_the_release_has_stored_something_of_every_kind(site):
     genesis = (site.folder / "D/genesis.json").read_text()
-    assert f'"format": {1 + site.has_protocol_2},' in genesis
+    assert f'"format": {site.protocol},' in genesis
     stored = site.answers["sqlite tables"]
-    assert [name for name, columns in stored.items() if not all(columns.values())] == []
+    assert {name for name, columns in stored.items() if not all(columns.values())} <= UNUSED
     assert site.answers["block get 3"][1][0]["code"] == "PRUNED"
     assert site.answers["twin history old-tank"][1][0]["code"] == "PRUNED"
     assert site.answers["sqlite ana /api/v1/twins/old-tank/history"][0] == 200
@@ -356,7 +324,7 @@ def test_a_users_view_and_grant_outlast_the_migration(site, answers):
 
 @pytest.mark.parametrize("kind", DATABASES)
 def test_a_mirror_replays_the_releases_blocks_and_proves_what_the_nodes_have_pruned(
-    site, user, answers, kind
+    site, user, answers, release, kind
 ):
     require(site, kind)
     with connected(site.databases[kind]) as database:
@@ -377,7 +345,7 @@ def test_a_mirror_replays_the_releases_blocks_and_proves_what_the_nodes_have_pru
     assert f"block {height}" in statement
     code, (compacted,) = user.ask(f"mirror compact {options}")
     assert (code, compacted["differing_blocks"]) == (0, 0)
-    assert compacted["rows"] or not site.has_protocol_2  # 1.0.0 stored no versions
+    assert compacted["rows"] or release.name != "1.1.0"  # no other stored every passing total
     code, (report,) = user.ask(f"mirror check {options}")
     assert (code, report["findings"]) == (0, [])
 
@@ -387,11 +355,12 @@ def test_proofs_verify_alike_in_both_directions(site, user, answers, release):
     assert {code for code, _ in proofs.values()} == {0}
     assert len(proofs) == 16
     # A series' record does not show whether its last author recorded a sample or corrected one.
-    reworded = json.loads(json.dumps(proofs).replace("to add any was", "to add or correct any was"))
-    # Nor does a proof show whether the series also has private samples.
-    now = json.dumps(site.verify(user, "*.proof")).replace(" public sample", " sample")
-    now = now.replace(", apart from any private samples,", "")
-    assert [*differences(reworded, json.loads(now), site.height)] == []
+    reworded = json.dumps(proofs).replace("to add any was", "to add or correct any was")
+    now = json.dumps(site.verify(user, "*.proof"))
+    if site.protocol < 3:  # Nor does a proof show whether the series also has private samples.
+        now = now.replace(" public sample", " sample")
+        now = now.replace(", apart from any private samples,", "")
+    assert [*differences(json.loads(reworded), json.loads(now), site.height)] == []
     story.make_proofs(user, "later")
     with program(release, site.folder) as auditor:
         assert [code for code, _ in site.verify(auditor, "later-*.proof").values()] == [0] * 8
@@ -410,7 +379,7 @@ def test_the_outbox_sends_what_waited_and_remembers_what_it_had(site, user, answ
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("release", ["1.1.0"], indirect=True)
+@pytest.mark.parametrize("release", [*RELEASES][1:], indirect=True)
 def test_what_the_release_left_open_under_protocol_2_goes_on(site, user, answers):
     _, (listed,) = user.ask("approval list --all")
     statuses = [each["status"] for each in listed["approvals"]]
@@ -452,7 +421,7 @@ def test_the_release_reads_a_data_folder_of_its_format_and_refuses_any_other(
     released = (site.folder / "released/utility-1/data/folder").read_text()
     with program(release, site.folder) as earlier:
         code, (report,) = earlier.ask("node audit D/nodes/utility-1/data")
-    if f"format {FORMAT.version}\n" in released:
+    if re.search(rf"^format {FORMAT.version}\b", released, re.MULTILINE):
         assert (code, report["findings"]) == (0, [])
     else:
         assert f"says 'format {FORMAT.version}'" in str(report["findings"])

@@ -36,7 +36,10 @@ with connect_sync(profile="D/profile.toml", identity=admin) as ledger:
     signed = ledger.sign(operations.record("logged", {"flow": [(1_773_388_500_000_000, 4.75)]}))
     async def note(journal):
         async with journal.locked(print):
-            journal.add(signed)
+            if hasattr(journal, "add"):  # release 1.1.0
+                journal.add(signed)
+            else:
+                await journal.begin(signed)
     asyncio.run(note(Journal(ledger.chain_id)))
     ledger.send(signed)
 """

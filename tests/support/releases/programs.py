@@ -16,7 +16,7 @@ import pytest
 from tests.support.cli.user import WITHIN_S
 
 ROOT: Final = Path(__file__).parents[3]
-RELEASES: Final = {"1.0.0": "2134acd5", "1.1.0": "1c6fd19f"}
+RELEASES: Final = {"1.0.0": "2134acd5", "1.1.0": "1c6fd19f", "1.2.0": "a7ce5837"}
 """Each release's commit."""
 OF_1_0_0: Final = pytest.mark.parametrize("release", ["1.0.0"], indirect=True)
 """Marks a test that needs a release without protocol 2."""
