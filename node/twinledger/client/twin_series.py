@@ -30,16 +30,15 @@ from twinledger.twins.series.range_totals import Totals
 if TYPE_CHECKING:
     from twinledger.client import series_reads
     from twinledger.client.correcting import corrector as corrector_module
-    from twinledger.client.correcting import periods
+    from twinledger.client.correcting import periods, shortening
     from twinledger.client.delivery import batcher as batcher_module
     from twinledger.client.delivery import recording
-    from twinledger.client.private_series import shortening
     from twinledger.client.reading import twin_rules
 else:
     corrector_module = deferred("twinledger.client.correcting.corrector")
     periods = deferred("twinledger.client.correcting.periods")
     series_reads = deferred("twinledger.client.series_reads")
-    shortening = deferred("twinledger.client.private_series.shortening")
+    shortening = deferred("twinledger.client.correcting.shortening")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
     batcher_module = deferred("twinledger.client.delivery.batcher")
     recording = deferred("twinledger.client.delivery.recording")

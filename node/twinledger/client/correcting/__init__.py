@@ -10,4 +10,6 @@ Read in this order:
 * ``consequences`` says what stands on a wrong value: the work of rules, and a former unit.
 * ``approving`` presents an hour again for a correction that has waited for approval.
 * ``proving`` adds the records of corrections to a proof of totals.
+
+``shortening`` stands apart: it records a private series again, with a shorter retention.
 """

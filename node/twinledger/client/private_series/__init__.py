@@ -1,6 +1,5 @@
 """Private series in the SDK.
 
 ``transport`` has the calls that carry segments and seals, and ``reading/`` reads samples.
-``privacy`` has a writer's options; ``delivery.private`` writes. ``shortening`` changes the
-retention of recorded samples.
+``privacy`` has a writer's options; ``delivery.private`` writes.
 """

@@ -9,8 +9,8 @@ from tests.integration.segments.writing.looking import INSURER, refused, values
 from tests.support.cli.commands import invoke
 from tests.support.cli.user import User
 from twinledger.client import Code, LedgerError, Permission
+from twinledger.client.correcting import shortening
 from twinledger.client.internal.writing import PrivateWrite
-from twinledger.client.private_series import shortening
 from twinledger.connectors import Outbox, Reading
 from twinledger.ledger.catalogue.steps import Step
 
