@@ -4,6 +4,8 @@ import asyncio
 import re
 import shutil
 import time
+from dataclasses import replace
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -144,6 +146,32 @@ def test_a_page_works_in_an_empty_folder(page: Path, tmp_path: Path) -> None:
         if any(block.section == PRACTICE for block in blocks):
             # A page repairs whatever it breaks: all nodes are up and agree.
             asyncio.run(same_head(Layout.load(tmp_path / "D")))
+
+
+@pytest.mark.full
+@pytest.mark.timeout(1800)
+def test_the_tour_works_while_the_writers_own_node_is_down(tmp_path: Path) -> None:
+    """Only the private value needs that node. No second one may be killed meanwhile."""
+    kill = Block(COMMANDS, "twinledger devnet kill utility-1")
+    restart = Block(COMMANDS, "twinledger devnet up --detach")
+    with terminal_in(tmp_path) as terminal:
+        for section, blocks in groupby(blocks_of(DOCS / "tour.md"), lambda block: block.section):
+            if section.endswith("keep-a-value-private"):
+                terminal.type([restart])
+            terminal.type(blocks)
+            if section.endswith(("start-four-companies", "kill-the-leader")):
+                terminal.type([kill])
+                assert NodeProcess(tmp_path / "D/nodes/utility-1").pid is None
+
+
+@pytest.mark.full
+def test_the_front_page_works_if_the_killed_node_is_the_writers_own(tmp_path: Path) -> None:
+    (tmp_path / ".venv").symlink_to(PROGRAMS.parent)
+    launching, printed = blocks_of(FRONT_PAGE, "launch-a-cluster")
+    assert "kill leader" in launching.text
+    with terminal_in(tmp_path, installed=False) as terminal:
+        text = launching.text.replace("kill leader", "kill utility-1")
+        terminal.type([replace(launching, text=text), printed])
 
 
 @pytest.mark.full

@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from click.testing import CliRunner
 
 from tests.integration.stories.playing import figures_of
 from twinledger.cli.local.demo import demo
+from twinledger.demos.water import story
 from twinledger.demos.water.tally import BlockContents, NodeChain, count_blocks
 
 
@@ -27,6 +29,23 @@ def test_a_day_survives_the_loss_of_the_leader_and_its_forecast_is_scored(
     assert figures["levels forecast in advance"] == forecast
     assert 0 < float(figures["skill"]) < 1
     assert figures["lowest level, recorded"] == pytest.approx(3.489, abs=0.01)
+
+
+@pytest.mark.full
+def test_a_day_survives_the_loss_of_the_senders_own_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    terms = count()
+
+    async def own_node(stage):
+        views = await stage.devnet.up(story.PATIENCE_SECONDS)
+        member = story.CONTROL_ROOM.partition("/")[0]
+        return next(view for view in views if view.entry.name == f"{member}-1"), next(terms)
+
+    monkeypatch.setattr(story, "_leader", own_node)
+    done = CliRunner().invoke(demo, ["water", "--short", "--json", "--dir", str(tmp_path / "D")])
+    assert done.exit_code == 0, done.stderr
+    assert (json.loads(done.stdout)["ok"], next(terms)) == (True, 2)
 
 
 @pytest.mark.full
