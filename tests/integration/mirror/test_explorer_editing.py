@@ -323,6 +323,7 @@ def test_a_desired_value_and_a_reading_are_added_and_a_private_value_stays_priva
         ana.press("Add a value")
         ana.field("Value").select_option(option)
         ana.field(label).fill("4")
+        ana.field("Who can read it").select_option(label="Public: every member, for ever")
         ana.sign(verb)
     twin = ana.twins__get(pump)
     assert {(each.section, each.path): each.value for each in twin.properties} == {
