@@ -100,9 +100,9 @@ def test_a_node_that_installs_a_snapshot_resumes_fetches_and_destroys_as_the_sta
             author.content.erase(erased, "scan")
             missed = author.status().applied_height + TRAILING
             while min(snapshot_height(holders, m) for m in (AUTHOR, THIRD, OUTSIDER)) <= missed:
-                author.submit(op.update_twin(kept, set={"flow": 1}))
+                author.submit(op.update_twin(kept, set={"flow": 1}), public=True)
             for _ in range(20):  # meanwhile it is certified and offered
-                author.submit(op.update_twin(kept, set={"flow": 1}))
+                author.submit(op.update_twin(kept, set={"flow": 1}), public=True)
             holders.up()
             holders.await_file(READER, resumed)
             holders.await_file(READER, later)

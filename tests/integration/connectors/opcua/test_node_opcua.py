@@ -47,7 +47,7 @@ def metrics_text(address: str) -> str:
 
 def recorded_series(site, folder: Path) -> dict[tuple[str, str], list[tuple[int, float]]]:
     """Returns the private samples, read back from the ledger."""
-    site.client().export(folder, format="csv", samples=True)
+    site.client().export(folder, format="csv", samples=True, private=True)
     series = defaultdict(list)
     with (folder / "private_samples.csv").open(encoding="utf-8-sig") as file:
         for row in csv.DictReader(file):
