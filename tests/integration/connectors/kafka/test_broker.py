@@ -385,6 +385,8 @@ def test_the_other_readings_of_an_erased_copy_are_retried_once(plant, kafka, mon
     assert plant.command("retry")["rejected"] == 2
     assert b"confidential" not in stored(kafka, topic)
     plant.configure(pulse=PRIVATE, steps="", mood="")
+    declared = '[recording]\npublic = ["steps", "mood"]'  # the twin has had private data
+    plant.file.write_text(plant.file.read_text().replace("[recording]", declared))
     assert [plant.command("retry")["recorded"] for _ in range(2)] == [1, 0]
     assert (plant.values("steps"), plant.values("mood")) == ([7], ["calm"])
 
