@@ -345,7 +345,7 @@ def test_a_driver_scans_a_label_and_accepts_with_a_reservation(scene, chromium, 
         )
         press(ben, "Accept…")
         expect(dialog(ben)).to_contain_text("No open alarm.")
-        scene.warm(box)
+        scene.warm(box, public=True)  # the photo is private data
         press(dialog(ben), "Accept")
         expect(dialog(ben)).to_contain_text("excursion")
         expect(dialog(ben)).to_contain_text("Nothing was changed.")

@@ -49,6 +49,7 @@ def test_two_companies_sell_and_vote_with_curl_and_keep_a_price_apart(layout, tm
         curl(
             seller, erp, f"PATCH /twins/a-1?readers=member:{ours}", {"reported": {"cost": "hush-1"}}
         )
+        curl(seller, erp, "PATCH /twins/a-1?public=true", {"reported": {"km": 4}})
         curl(seller, erp, "PATCH /twins/a-1", {"reported": {"cost": "hush-2", "km": 5}})
         curl(seller, erp, "POST /twins", {"id": "pack-7"})
         sale = {"new_owner": theirs, "reason": "sold"}
