@@ -130,9 +130,11 @@ def random_twin(chance: random.Random) -> tuple[dict[str, Any], dict[str, Any]]:
 
 
 def operand_text(operand) -> str:
-    """A stored text may lack a zone, and a filter's time of day may not."""
+    """A stored text may lack a zone, and a filter's time near other times may not."""
     if operand not in TIMES:
         return json.dumps(operand)
+    if operand == "2021-05-04":
+        return f"{operand}T00:00Z"
     return f"{operand}Z" if operand.endswith(".000001") else operand
 
 
