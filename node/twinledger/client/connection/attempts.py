@@ -26,6 +26,7 @@ from twinledger.client.connection.failures import (
     NotReached,
     NotSigned,
     NotTrusted,
+    Rejected,
     Unconfirmed,
     cancel_and_wait,
     from_answer,
@@ -129,9 +130,9 @@ class Refusals:
 
         return max(self._refused, key=weight, default=None)
 
-    def has_refused(self, node: RemoteNode) -> bool:
-        """Returns whether a node has answered with a final refusal."""
-        return node in self._refused
+    def has_rejected(self, node: RemoteNode) -> bool:
+        """Returns whether a node has reported the transaction's rejection, and so serves us."""
+        return isinstance(self._refused.get(node), Rejected)
 
     def _agreeing(self, node: RemoteNode) -> list[RemoteNode]:
         """Returns the nodes that gave the same refusal as `node`, including itself."""

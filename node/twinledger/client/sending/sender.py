@@ -201,8 +201,8 @@ class Sender:
             node: RemoteNode, seconds: float, begun: Streamed | None = None
         ) -> TransactionStatus:
             nonlocal previous
-            # A node that has refused it is up, and must stay the first to be asked and sent to.
-            if previous and node is not previous and not attempts.refusals.has_refused(previous):
+            # A node that reports a rejection works, and stays the first to be asked and sent to.
+            if previous and node is not previous and not attempts.refusals.has_rejected(previous):
                 self._session.spare(previous.endpoint)
             previous = node
             if begun is None and not self.disclosure.is_allowed(node, transaction):
