@@ -92,6 +92,7 @@ def _seeds():
     return only_full(range(endurance(full=4, soak=500)))
 
 
+@pytest.mark.timeout(900)
 def test_a_short_walk_takes_every_kind_of_step_and_compares_every_kind_of_answer(tmp_path):
     counts = walk(tmp_path, SHORT_SEED, SHORT, focus=1_000)
     assert [it for it in (*KINDS, *COMPARED) if not counts[it]] == []
