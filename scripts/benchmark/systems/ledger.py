@@ -118,7 +118,9 @@ def client_of(
     devnet: Devnet, node: NodeEntry, *, verify: bool = True
 ) -> AbstractAsyncContextManager[Ledger]:
     """Returns a client that talks to this node only, and trusts it as its own."""
-    profile = replace(devnet.layout.profile, trust=(node.member,))
+    profile = devnet.layout.profile
+    if hasattr(profile, "trust"):  # a release that --against names may lack it
+        profile = replace(profile, trust=(node.member,))
     identity = devnet.layout.identity()
     return connect(
         node.client_address, profile=profile, identity=identity, discover=False, verify=verify
