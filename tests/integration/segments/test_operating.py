@@ -168,7 +168,7 @@ class Site:
 
         def values(twin):
             with suppress(OSError), closing(HTTPConnection(address, timeout=120)) as connection:
-                connection.request("GET", f"/api/v1/twins/{twin}/samples/state")
+                connection.request("GET", f"/api/v1/twins/{twin}/samples/state?partial=true")
                 return sorted(
                     it["value"] for it in json.load(connection.getresponse()).get("items", ())
                 )
