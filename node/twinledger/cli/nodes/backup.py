@@ -71,7 +71,7 @@ class _ContentSource(NamedTuple):
 
 
 class _Result(NamedTuple):
-    """What a backup holds now, by the names that `--json` prints.
+    """The result of a backup. Its fields are the keys of the `--json` output.
 
     Attributes:
         current: Whether the node had the newest block; None for a stopped node.

@@ -7,7 +7,7 @@ from twinledger.ledger.frozen import frozen
 
 @frozen
 class Shortening:
-    """What `Twins.shorten` has done, or would do.
+    """The result of `Twins.shorten`, or of its dry run.
 
     Attributes:
         kept_from_us: The samples before this time are destroyed; microseconds since 1970.

@@ -72,7 +72,8 @@ def _mark(twin: TwinDetail, key: str) -> frozenset[object]:
 
 
 async def _stored(visit: Visit, twin: TwinDetail, key: str) -> Stored:
-    public, mark = {each.key: each.value for each in twin.properties}, _mark(twin, key)
+    public = {held.key: held.value for held in twin.properties}
+    mark = _mark(twin, key)
     private = next((each for each in twin.contents if each.path == key), None)
     if private is None or (private.erased and key in public):
         return Stored(public.get(key, ABSENT), None, mark)
