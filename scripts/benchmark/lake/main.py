@@ -140,7 +140,7 @@ def _ask(mirror: _Mirror, rounds: int, history: History, expected: Expected) -> 
     timed, end_day = partial(_timed, mirror, rounds), FIRST_DAY + history.days
     for hours in (24, 1):
         title = f"chart of one series over {history.days} days, by {hours} h"
-        path = f"/twins/{_TWIN.format(history.series // 2)}/samples/flow?every={hours}h"
+        path = f"/twins/{_TWIN.format(history.series // 2)}/samples/flow?every={hours}h&tz=UTC"
         starts = np.flatnonzero(np.diff(expected.times_us // (hours * HOUR_US))) + 1
         buckets = [*map(_figures_of, np.split(expected.values, starts))]
         for answer in timed(title, path, range(FIRST_DAY * DAY_US, end_day * DAY_US)):

@@ -82,7 +82,7 @@ class Consortium:
         """Waits until both mirrors answer that a series has so many samples, or since a day."""
 
         def has_all(member: str) -> bool:
-            path = f"/twins/{twin_id}/samples/{series}?every=1mo" + (
+            path = f"/twins/{twin_id}/samples/{series}?every=1mo&tz=UTC" + (
                 since and f"&from={since}T00:00Z"
             )
             buckets = (self.ask_mirror(member, path) or {}).get("buckets", ())

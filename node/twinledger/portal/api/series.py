@@ -13,10 +13,10 @@ from twinledger.client import Proof
 from twinledger.inputs.durations import FROM_NOW
 from twinledger.inputs.steps import Steps, check_hours, hour_bound
 from twinledger.inputs.times import iso_time, wall_time
-from twinledger.inputs.zones import local_microseconds, local_text, offset_us, zone_name, zone_named
+from twinledger.inputs.zones import local_text, offset_us, zone_named
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Chart, Page, Ranking, Sample
@@ -107,7 +107,8 @@ Zone = Annotated[
     str | None,
     Query(
         description="A time zone, such as `Europe/Berlin` or `+05:30`. Buckets follow its clocks,"
-        " and `from` and `to` are read in it unless they have a zone."
+        " and need it unless their length divides an hour. `from` and `to` are read in it unless"
+        " they have a zone."
     ),
 ]
 Unit = Annotated[
@@ -144,26 +145,23 @@ def _period(start: str | None, to: str | None, tz: str | None) -> tuple[int | No
     return from_us, to_us
 
 
-def _steps(every: str, tz: str | None, *bounds: str | None) -> tuple[Steps, tuple[str, ...]]:
-    """Returns the buckets that were asked for, and warnings.
+def _steps(every: str, tz: str | None, *bounds: str | None) -> Steps:
+    """Returns the buckets that were asked for, or raises BAD_REQUEST if they need a zone.
 
-    Without `tz` they are of UTC. But days between local midnights can only mean local days.
+    Hours and their fractions need none, unless a bound's offset shows that local ones differ.
     """
     steps = Steps.parse(every, _zone(tz))
-    times = [time for each in bounds if (time := iso_time(each or ""))]
-    zones = {time.tzinfo or UTC for time in times}
-    starts = [local_microseconds(time, UTC) for time in times]
-    others = (Steps.parse(every, zone).around(0) for zone in zones)
-    if tz or all(steps.around(us)[0] == us for us in starts) or {*others} == {steps.around(0)}:
-        return steps, ()
-    advice = "name the zone, as in tz=Europe/Berlin or tz=UTC"
-    if steps.length_us % DAY_US or any(time.time() != time.min.time() for time in times):
-        return steps, (f"The buckets are those of UTC, not of the offset in from or to; {advice}.",)
-    if len(zones) > 1:
-        raise LedgerError(Code.BAD_REQUEST, f"from and to are midnights at two offsets; {advice}")
-    (zone,) = zones
-    warning = f"Days begin at midnight at {zone_name(zone)}. To follow summer time, {advice}."
-    return replace(steps, zone=zone), (warning,)
+    if tz is not None:
+        return steps
+    times = [time for text in bounds if (time := iso_time(text or ""))]
+    offsets_us = [offset_us(0, time.tzinfo or UTC) for time in times]
+    if any(length_us % steps.length_us for length_us in (HOUR_US, *offsets_us)):
+        detail = (
+            f"where buckets of {excerpt(every)} begin depends on the zone; name it, as in"
+            " tz=Europe/Berlin or tz=UTC"
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return steps
 
 
 def _local_time(tz: str | None, field: str) -> tuple[Column, ...]:
@@ -253,7 +251,6 @@ async def list_samples(
         return await options.answer(asker, stem, columns, page, at)
     if options.limit or options.after:
         raise LedgerError(Code.BAD_REQUEST, "buckets have no pages: leave out limit and after")
-    steps, warnings = _steps(every, tz, start, to)
     chart = await asker.ask_at(
         at,
         samples.chart,
@@ -261,12 +258,11 @@ async def list_samples(
         path,
         from_us=from_us,
         to_us=to_us,
-        steps=steps,
+        steps=_steps(every, tz, start, to),
         unit=units.parse_unit(to_unit),
         increase=increase,
         counter_kind=kind,
     )
-    chart = replace(chart, warnings=(*warnings, *chart.warnings))
     columns = _bucket_columns(chart, tz, all_columns=all_columns, increase=increase)
     return await whole_answer(options.form, chart, stem, columns, chart.buckets)
 
@@ -333,35 +329,40 @@ async def list_corrections(
     return await options.answer(asker, "corrections", _CHANGE_COLUMNS, page, at)
 
 
+_SeriesName = Annotated[
+    str,
+    escaping(escape_path, "series", Path(description="The name of a series.", examples=["flow"])),
+]
+_FromHour = Annotated[
+    str,
+    Query(
+        alias="from",
+        description="A full hour of UTC or of `tz`. With `now-2h` it grows to whole hours.",
+        examples=["2027-03-01T00:00Z"],
+    ),
+]
+_ToHour = Annotated[
+    str, Query(description="A later one, excluded.", examples=["2027-03-02T00:00Z"])
+]
+_Hourly = Annotated[
+    bool, Query(description="List every hour, so that samples can be checked against a proof.")
+]
+_EveryTotal = Annotated[
+    str | None,
+    Query(description="Add `buckets` with the totals of each `1d`, `1w`, `1mo` or `1y` of `tz`."),
+]
+
+
 @router.get("/twins/{twin}/totals/{series:path}", **describe(SeriesTotals, proof=True))
 async def get_totals(
     asker: Asker,
     options: ProofOptions,
     twin: TwinId,
-    series: Annotated[
-        str,
-        escaping(
-            escape_path, "series", Path(description="The name of a series.", examples=["flow"])
-        ),
-    ],
-    start: Annotated[
-        str,
-        Query(
-            alias="from",
-            description="A full hour of UTC or of `tz`. With `now-2h` it grows to whole hours.",
-            examples=["2027-03-01T00:00Z"],
-        ),
-    ],
-    to: Annotated[
-        str, Query(description="A later one, excluded.", examples=["2027-03-02T00:00Z"])
-    ] = "now",
-    hourly: Annotated[
-        bool, Query(description="List every hour, so that samples can be checked against a proof.")
-    ] = False,
-    every: Annotated[
-        str | None,
-        Query(description="Add `buckets` with the totals of each `1d`, `1w`, `1mo` or `1y`."),
-    ] = None,
+    series: _SeriesName,
+    start: _FromHour,
+    to: _ToHour = "now",
+    hourly: _Hourly = False,
+    every: _EveryTotal = None,
     tz: Zone = None,
     held_by: HeldBy = None,
     owned_by: OwnedBy = None,
@@ -371,34 +372,42 @@ async def get_totals(
 
     `held_by` and `owned_by` cut those hours exactly where the twin changed hands.
     """
-    zone, holding = _zone(tz), Holding.of(held_by, owned_by)
-    from_us = hour_bound(start, _time("from", start, tz) or 0, is_end=False)
-    to_us = hour_bound(to, _time("to", to, tz) or 0, is_end=True)
-    bounds = (each for each in (from_us, to_us) if each % HOUR_US)
-    if from_us >= to_us or any((each + offset_us(each, zone)) % HOUR_US for each in bounds):
-        check_range(from_us, to_us)
-    query = (twin, series, from_us, to_us)
+    period, holding = _whole_hours(start, to, tz), Holding.of(held_by, owned_by)
+    query = (twin, series, period.from_us, period.to_us)
     await asker.ask(totals.require_series, twin, series)
     if not options.wanted:
-        asker = replace(asker, must_be_whole=not is_partial)
-        steps, warnings = (None, ()) if every is None else _steps(every, tz, start, to)
-        result = await asker.ask(
+        steps = None if every is None else _steps(every, tz, start, to)
+        result = await replace(asker, must_be_whole=not is_partial).ask(
             totals.of_series, *query, hourly=hourly, steps=steps, holding=holding
         )
-        result = replace(result, warnings=(*warnings, *result.warnings))
         return await options.proven(result, twin, None)
-    if holding:
-        detail = "a proof of totals is of whole hours; for a member's time, ask for evidence"
-        raise LedgerError(Code.BAD_REQUEST, detail)
-    check_hours(from_us, to_us, zone)
-    if every is not None:
-        raise LedgerError(Code.BAD_REQUEST, "a proof is of one range: leave out every")
+    _require_provable(period, tz, every, holding)
     # The answer is taken from the proof, which agrees with the tables, so both are of one height.
     proof = await proving.prove_totals(asker.mirror, asker.identity, *query, hourly=hourly)
     result = await asker.ask(_proven_totals, twin, series, proof, hourly=hourly)
     if proof.series is not None and not is_partial:
         refuse_missing(proof.series.gaps, f"{series} of {twin}")
     return await options.proven(result, f"{twin}-{series}-totals", proof)
+
+
+def _whole_hours(start: str, to: str, tz: str | None) -> Period:
+    """Returns a period between full hours of UTC or of `tz`, or raises BAD_REQUEST."""
+    zone = _zone(tz)
+    from_us = hour_bound(start, _time("from", start, tz) or 0, is_end=False)
+    to_us = hour_bound(to, _time("to", to, tz) or 0, is_end=True)
+    not_of_utc = [time_us for time_us in (from_us, to_us) if time_us % HOUR_US]
+    if from_us >= to_us or any((us + offset_us(us, zone)) % HOUR_US for us in not_of_utc):
+        check_range(from_us, to_us)
+    return Period(from_us, to_us)
+
+
+def _require_provable(period: Period, tz: str | None, every: str | None, holding: Holding) -> None:
+    if holding:
+        detail = "a proof of totals is of whole hours; for a member's time, ask for evidence"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    check_hours(period.from_us, period.to_us, _zone(tz))
+    if every is not None:
+        raise LedgerError(Code.BAD_REQUEST, "a proof is of one range: leave out every")
 
 
 def _proven_totals(

@@ -236,6 +236,6 @@ def test_each_mistake_has_its_answer(rig: Rig, path: str, expected: tuple[int, s
 def test_times_beyond_the_calendar_are_ordinary_bounds(rig: Rig):
     widest = {"from": -(2**63), "to": 2**63 - 1}
     assert len(rig.get("/twins/r-any/samples/flow", **widest)["items"]) == 1
-    assert len(rig.get("/twins/r-any/samples/flow", every="1d", **widest)["buckets"]) == 1
+    assert len(rig.get("/twins/r-any/samples/flow", every="1d", tz="UTC", **widest)["buckets"]) == 1
     assert rig.get("/twins/r-any/values/flow", time=2**63 - 1)["value"] == 1.0
     assert rig.get("/twins/r-any/samples/flow", **{"from": 2**63 - 1})["items"] == []

@@ -43,24 +43,38 @@ def test_a_date_or_a_time_without_a_zone_is_refused_with_what_settles_it(rig: Ri
         assert (answer.status_code, advice in answer.text) == (400, True), path
 
 
-def test_days_between_midnights_at_an_offset_are_local_and_say_so(rig: Rig):
-    answer = rig.get(f"{SAMPLES}?every=1d&from=2025-03-29T00:00%2B02&to=2025-03-31T00:00%2B02")
-    assert ([each["sum"] for each in answer["buckets"]], answer["tz"]) == ([24, 24], "+02:00")
-    assert "tz=Europe/Berlin" in answer["warnings"][0]
+@pytest.mark.parametrize(
+    ("every", "offset"),
+    [("1d", "Z"), ("1d", "+02:00"), ("1mo", "Z"), ("1w", "Z"), ("6h", "Z"), ("1h", "+05:30")],
+)
+def test_buckets_that_depend_on_the_zone_are_refused_without_it(rig: Rig, every: str, offset: str):
+    query = {"from": f"2025-03-29T00:00{offset}", "to": f"2025-03-31T00:00{offset}", "every": every}
+    for route in (SAMPLES,) if offset == "+05:30" else (SAMPLES, TOTALS):
+        answer = rig.request(route, params=query)
+        assert (answer.status_code, "tz=Europe/Berlin" in answer.text) == (400, True)
+        buckets = rig.get(route, tz="UTC", **query)["buckets"]
+        assert sum(bucket["sum"] for bucket in buckets) == 48
+
+
+@pytest.mark.parametrize(("every", "offset"), [("1h", "Z"), ("1h", "+02:00"), ("30m", "+05:30")])
+def test_hours_and_their_fractions_need_no_zone(rig: Rig, every: str, offset: str):
+    query = {"from": f"2025-03-29T00:00{offset}", "to": f"2025-03-30T00:00{offset}", "every": every}
+    answer = rig.get(SAMPLES, **query)
+    assert ([bucket["sum"] for bucket in answer["buckets"]], answer["warnings"]) == ([1] * 24, [])
 
 
 def test_a_question_that_has_no_right_answer_is_refused(rig: Rig):
     for path in (
         f"{SAMPLES}?tz=Berlin",
         f"{SAMPLES}?tz=Europe/Berlin&from=2025-03-30T02:30",
-        f"{SAMPLES}?every=1d&from=2025-03-29T00:00%2B01&to=2025-03-31T00:00%2B02",
+        f"{SAMPLES}?every=1d",
         f"{SAMPLES}?increase=true",
-        f"{SAMPLES}?every=1d&counter_kind=resets",
-        f"{SAMPLES}?every=1d&increase=true&counter_kind=daily",
+        f"{SAMPLES}?every=1h&counter_kind=resets",
+        f"{SAMPLES}?every=1h&increase=true&counter_kind=daily",
         "/ranking/kwh?by=sum&counter_kind=resets",
         f"{SAMPLES}?from=20250329",
         f"{SAMPLES}?to=2026",
-        f"{SAMPLES}?every=1d&to_unit=bushel",
+        f"{SAMPLES}?every=1h&to_unit=bushel",
         f"{TOTALS}?{SPRING}&tz=Asia/Kolkata&proof=true",
         f"{TOTALS}?{SPRING}&tz=UTC&every=1d&proof=true",
         f"{TOTALS}?from=2025-03-29&to=2025-03-29&tz=Asia/Kolkata",
@@ -72,7 +86,7 @@ def test_a_file_gains_only_the_columns_that_are_asked_for(rig: Rig):
     for path, ending in {
         f"{SAMPLES}?": "version,authors",
         f"{SAMPLES}?all_columns=true": "late,out_of_order,repeated,unit,corrected_version",
-        f"{SAMPLES}?every=1d": "sum,mean",
+        f"{SAMPLES}?every=1h": "sum,mean",
         f"{SAMPLES}?every=1d&all_columns=true&increase=true&tz=UTC": "unit,increase,local_time",
         "/twins?model=ZMeter&columns=kwh&all_columns=true": "retired,kwh,kwh:unit",
         "/ranking/kwh?model=ZMeter": "mean,authors",
@@ -109,7 +123,8 @@ def test_a_file_says_which_twins_its_ranking_lacks(rig: Rig):
 def test_both_routes_take_the_kind_of_counter(rig: Rig, kind: str, increase: int):
     twin, readings = f"z-{kind}", [(DAY_US + n, each) for n, each in enumerate((500, 0, 500))]
     rig.write(op.create_twin(twin, model="ZScale"), op.record(twin, {"batch": readings}))
-    chart = rig.get(f"/twins/{twin}/samples/batch?every=1y&increase=true&counter_kind={kind}")
+    path = f"/twins/{twin}/samples/batch?every=1y&tz=UTC&increase=true"
+    chart = rig.get(path, counter_kind=kind)
     assert sum(each["increase"] for each in chart["buckets"]) == increase
     ranking = rig.get(f"/ranking/batch?by=increase&id={twin}&counter_kind={kind}")
     assert ranking["twins"][0]["increase"] == increase
