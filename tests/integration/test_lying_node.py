@@ -172,6 +172,7 @@ PROVEN: dict[str, Read] = {
 UNPROVEN: dict[str, str] = {
     "LedgerService.Simulate": "what would happen is on no ledger; the SDK says it is unproven",
     "LedgerService.CheckPaths": "a trusted node or enough members: clients/test_secrets.py",
+    "LedgerService.FindPrivateNames": "a trusted node or enough members: imports/test_new_twins.py",
     "ConsortiumService.ListApprovals": "each record is then proven: approvals/test_lies.py",
     "ConsortiumService.PreviewApproval": "its record is proven too; the rest is like Simulate",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",

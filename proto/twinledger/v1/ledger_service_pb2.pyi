@@ -849,6 +849,84 @@ class CheckPathsResponse(_message.Message):
 Global___CheckPathsResponse: _TypeAlias = CheckPathsResponse  # noqa: Y015
 
 @_typing.final
+class FindPrivateNamesRequest(_message.Message):
+    """Asks whether names are private somewhere."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAMES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Names of series, and paths of properties without their section. At most 2,000."""
+
+    def __init__(
+        self,
+        *,
+        names: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["names", b"names"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FindPrivateNamesRequest: _TypeAlias = FindPrivateNamesRequest  # noqa: Y015
+
+@_typing.final
+class PrivateName(_message.Message):
+    """A name that lies at, above or below a private one."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    TWIN_ID_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    """As in the request."""
+    twin_id: _builtins.str
+    """One twin on which it is private; empty if the caller may not see that twin."""
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        twin_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "twin_id", b"twin_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PrivateName: _TypeAlias = PrivateName  # noqa: Y015
+
+@_typing.final
+class FindPrivateNamesResponse(_message.Message):
+    """The names that are private."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAMES_FIELD_NUMBER: _builtins.int
+    HAS_PRIVATE_DATA_FIELD_NUMBER: _builtins.int
+    has_private_data: _builtins.bool
+    """Whether the member has a private model, or has or had any private value, file or series."""
+    @_builtins.property
+    def names(self) -> _containers.RepeatedCompositeFieldContainer[Global___PrivateName]:
+        """In the order of the request."""
+
+    def __init__(
+        self,
+        *,
+        names: _abc.Iterable[Global___PrivateName] | None = ...,
+        has_private_data: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_private_data", b"has_private_data", "names", b"names"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FindPrivateNamesResponse: _TypeAlias = FindPrivateNamesResponse  # noqa: Y015
+
+@_typing.final
 class GetReadHeightRequest(_message.Message):
     """Asks from which height a read is linearizable."""
 

@@ -55,6 +55,11 @@ class LedgerServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsResponse.FromString,
                 _registered_method=True)
+        self.FindPrivateNames = channel.unary_unary(
+                '/twinledger.v1.LedgerService/FindPrivateNames',
+                request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.FindPrivateNamesRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.FindPrivateNamesResponse.FromString,
+                _registered_method=True)
         self.GetTransaction = channel.unary_unary(
                 '/twinledger.v1.LedgerService/GetTransaction',
                 request_serializer=twinledger_dot_v1_dot_ledger__service__pb2.GetTransactionRequest.SerializeToString,
@@ -138,6 +143,14 @@ class LedgerServiceServicer(object):
     def CheckPaths(self, request, context):
         """Says which paths take a value that is not declared public, after all acknowledged writes. A client
         asks enough members before it hands such a value to another member's node.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FindPrivateNames(self, request, context):
+        """Says which names the caller's member has or had in private on any twin, after all acknowledged
+        writes. Ask before you create a twin for values whose id may be mistyped.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -239,6 +252,11 @@ def add_LedgerServiceServicer_to_server(servicer, server):
                     servicer.CheckPaths,
                     request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsResponse.SerializeToString,
+            ),
+            'FindPrivateNames': grpc.unary_unary_rpc_method_handler(
+                    servicer.FindPrivateNames,
+                    request_deserializer=twinledger_dot_v1_dot_ledger__service__pb2.FindPrivateNamesRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_ledger__service__pb2.FindPrivateNamesResponse.SerializeToString,
             ),
             'GetTransaction': grpc.unary_unary_rpc_method_handler(
                     servicer.GetTransaction,
@@ -400,6 +418,33 @@ class LedgerService(object):
             '/twinledger.v1.LedgerService/CheckPaths',
             twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsRequest.SerializeToString,
             twinledger_dot_v1_dot_ledger__service__pb2.CheckPathsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FindPrivateNames(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.LedgerService/FindPrivateNames',
+            twinledger_dot_v1_dot_ledger__service__pb2.FindPrivateNamesRequest.SerializeToString,
+            twinledger_dot_v1_dot_ledger__service__pb2.FindPrivateNamesResponse.FromString,
             options,
             channel_credentials,
             insecure,

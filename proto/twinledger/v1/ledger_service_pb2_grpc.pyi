@@ -48,6 +48,10 @@ class LedgerServiceStub:
     """Says which paths take a value that is not declared public, after all acknowledged writes. A client
     asks enough members before it hands such a value to another member's node.
     """
+    FindPrivateNames: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.FindPrivateNamesRequest, _ledger_service_pb2.FindPrivateNamesResponse]
+    """Says which names the caller's member has or had in private on any twin, after all acknowledged
+    writes. Ask before you create a twin for values whose id may be mistyped.
+    """
     GetTransaction: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetTransactionRequest, _ledger_service_pb2.GetTransactionResponse]
     """Returns the status of a transaction."""
     GetBlock: _grpc.UnaryUnaryMultiCallable[_ledger_service_pb2.GetBlockRequest, _ledger_service_pb2.GetBlockResponse]
@@ -96,6 +100,10 @@ class LedgerServiceAsyncStub(LedgerServiceStub):
     CheckPaths: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.CheckPathsRequest, _ledger_service_pb2.CheckPathsResponse]  # type: ignore[assignment]
     """Says which paths take a value that is not declared public, after all acknowledged writes. A client
     asks enough members before it hands such a value to another member's node.
+    """
+    FindPrivateNames: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.FindPrivateNamesRequest, _ledger_service_pb2.FindPrivateNamesResponse]  # type: ignore[assignment]
+    """Says which names the caller's member has or had in private on any twin, after all acknowledged
+    writes. Ask before you create a twin for values whose id may be mistyped.
     """
     GetTransaction: _aio.UnaryUnaryMultiCallable[_ledger_service_pb2.GetTransactionRequest, _ledger_service_pb2.GetTransactionResponse]  # type: ignore[assignment]
     """Returns the status of a transaction."""
@@ -166,6 +174,16 @@ class LedgerServiceServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_ledger_service_pb2.CheckPathsResponse, _abc.Awaitable[_ledger_service_pb2.CheckPathsResponse]]:
         """Says which paths take a value that is not declared public, after all acknowledged writes. A client
         asks enough members before it hands such a value to another member's node.
+        """
+
+    @_abc_1.abstractmethod
+    def FindPrivateNames(
+        self,
+        request: _ledger_service_pb2.FindPrivateNamesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_ledger_service_pb2.FindPrivateNamesResponse, _abc.Awaitable[_ledger_service_pb2.FindPrivateNamesResponse]]:
+        """Says which names the caller's member has or had in private on any twin, after all acknowledged
+        writes. Ask before you create a twin for values whose id may be mistyped.
         """
 
     @_abc_1.abstractmethod

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.cli.commands import invoke
 from tests.support.exchange.fhir import NINE, bundle, observation, patient, write_ndjson
-from twinledger.client import Code, LedgerError
+from twinledger.client import Code, LedgerError, operations
 
 pytestmark = pytest.mark.filterwarnings("ignore:the policy of")
 
@@ -114,6 +114,18 @@ def test_a_label_keeps_stored_results_and_the_names_of_their_tests_back(clinic, 
             content.share(twin_id, name, INSURER)
     content.share(twin_id, "file/results", ["member:clinic:auditor"])
     content.share(twin_id, "file/results", INSURER, share_labels=["V"])
+
+
+def test_a_bare_operation_gives_results_to_a_further_member_only_if_it_is_declared(site, clinic):
+    clinic.load(observation(meta=labelled("V")))
+    ledger, twin_id, path = clinic.ledger, clinic.twins()["p1"].id, "file/results/0001.ndjson.gz"
+    ledger.submit(operations.share_content(twin_id, path, add=["member:clinic:auditor"]))
+    share, height = operations.share_content(twin_id, path, add=INSURER), ledger.linearize()
+    with pytest.raises(LedgerError, match=r"security labels.*twin share.*--public"):
+        ledger.submit(share)
+    assert ledger.linearize() == height
+    ledger.submit(share, public=True)
+    assert "member:insurer" in ledger.content.find(twin_id, path)[0].readers
 
 
 def test_a_patients_narrative_keeps_only_its_own_file_back(clinic):

@@ -8,7 +8,6 @@ from tests.support.cli.commands import invoke
 from twinledger import testing
 from twinledger.client import LedgerError, Role
 from twinledger.client import operations as op
-from twinledger.client.reading.holders import Holders
 
 _NOT_ASKED_FOR = r"does not exist.*may be mistyped.*--create-missing"
 _TIME = "2025-03-01T08:00:00Z"
@@ -93,51 +92,56 @@ def test_a_member_without_private_data_needs_no_option(site, table):
     assert imports.load(table("time,heat", f"{_TIME},5"), twin="pump").recorded.twins == 1
 
 
-@pytest.mark.parametrize(
-    ("identity", "is_refused"),
-    [
-        ("open/admin", False),
-        ("open/operator", True),
-        ("recorder/admin", True),
-        ("writer/admin", True),
-    ],
-)
-def test_without_the_own_node_only_an_admin_learns_that_nothing_is_private(
-    site, table, monkeypatch, identity, is_refused
-):
-    monkeypatch.setattr(Holders, "nodes", lambda *_: [])
-    plan = site.client(identity).imports.plan(table("time,speed", f"{_TIME},5"), twin="durm-2")
-    assert bool(plan.refusals) == is_refused
-
-
 def test_a_series_that_is_private_on_another_twin_needs_public(site, table):
     imports = site.client("recorder/admin").imports
-    rows = (f"2025-03-02T08:00:00Z,{twin_id},heat,188" for twin_id in ("recorder-1", "recorder1x"))
-    file = table("time,twin,series,value", *rows)
+    file = table("time,twin,series,value", f"{_TIME},recorder1x,heat,188")
     with pytest.raises(LedgerError, match=r"may be mistyped.*--public"):
         imports.load(file, create_missing=True)
     plan = imports.plan(file, create_missing=True, skip_refused=True)
-    assert (plan.new.twins, plan.new.samples) == (0, 1)
+    assert (plan.new.twins, plan.new.samples) == (0, 0)
     assert "recorder1x" not in twin_ids(site)
 
 
 @pytest.mark.parametrize(
-    ("member", "name", "cell"),
-    [
-        ("writer", "recipe", "SECRET"),
-        ("writer", "recipe", ""),
-        ("writer", "recipe/salt", ""),
-        ("writer", "dye", ""),
-        ("recorder", "heat", ""),
-    ],
+    ("member", "name"),
+    [("writer", "recipe"), ("writer", "recipe/salt"), ("writer", "dye"), ("recorder", "heat")],
 )
-def test_a_property_that_is_private_on_another_twin_needs_public(site, table, member, name, cell):
+def test_a_property_that_is_private_on_another_twin_needs_public(site, table, member, name):
     imports = site.client(f"{member}/admin").imports
-    file = table(f"Tag,{name}", f"{member}-1,{cell}", "vat1x,SECRET")
+    file = table(f"Tag,{name}", "vat1x,SECRET")
     plan = imports.plan(file, id="Tag", skip_refused=True, create_missing=True)
     assert f"is private on {member}-1" in str(plan)
     assert not plan.new.total
     assert imports.plan(file, id="Tag", skip_refused=True, public=True).new.twins == 1
+
+
+def test_a_name_that_the_same_import_makes_private_needs_public(site, table):
+    client = site.client("modeller/admin")
+    client.twins.create("drum-9", model="Drum")
+    rows = (f"{_TIME},{twin_id},spin,188" for twin_id in ("drum-9", "durm-9"))
+    plan = client.imports.plan(table("time,twin,series,value", *rows), create_missing=True)
+    assert "spin is private on drum-9" in str(plan)
+
+
+def test_the_private_names_of_other_members_are_free(site, table):
+    file = table("Tag,recipe,heat", "pot,soup,90")
+    assert site.client("open/operator").imports.load(file, id="Tag").recorded.twins == 1
+
+
+@pytest.mark.filterwarnings("ignore:the policy of")
+def test_a_reader_has_the_names_that_another_member_shares_with_it(table):
+    with testing.TestLedger(["clinic", "lab"], protocol=3) as ledger:
+        clinic, readers = ledger.client(), ["member:clinic", "member:lab"]
+        clinic.twins.create("bed")
+        clinic.twins.update("bed", set={"diagnosis": "flu"}, readers=readers)
+        clinic.submit(op.bind_series("bed", ["pulse"], readers))
+        ledger.admit("lab/operator", Role.OPERATOR)
+        for name in ("diagnosis", "pulse"):
+            file = table(f"Tag,{name}", "bde,61")
+            plan = ledger.client("lab/admin").imports.plan(file, id="Tag")
+            assert f"{name} is private on bed" in str(plan)
+            plan_without_rights = ledger.client("lab/operator").imports.plan(file, id="Tag")
+            assert f"{name} is private on a twin" in str(plan_without_rights)
 
 
 def test_a_register_creates_twins_with_other_names(site, table):
@@ -151,4 +155,4 @@ def test_a_series_without_samples_counts_as_private_data(table):
         ledger.client().twins.create("bed")
         ledger.client().submit(op.bind_series("bed", ["pulse"], ["member:clinic"]))
         with pytest.raises(LedgerError, match=_NOT_ASKED_FOR):
-            ledger.client().imports.load(table("time,pulse", f"{_TIME},61"), twin="bde")
+            ledger.client().imports.load(table("time,speed", f"{_TIME},61"), twin="bde")

@@ -24,6 +24,7 @@ from twinledger.client import (
 )
 from twinledger.client.internal.writing import (
     audience,
+    declaring_checked,
     selected,
     sharing,
     unsharing,
@@ -104,7 +105,8 @@ def share(
             share_labels=share_labels,
             share_narratives=share_narratives,
         )
-        result = await _apply(ledger, changes, dry_run=dry_run)
+        with declaring_checked(twin_id):
+            result = await _apply(ledger, changes, dry_run=dry_run)
         paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
         shared = f"Shared {', '.join(map(content_name, paths))}."
         notes = _binding_notes(changes) or [shared, f"To see it arrive: {_await_step(name)}"]

@@ -364,7 +364,7 @@ class Contents:
             share_labels=share_labels,
             share_narratives=share_narratives,
         )
-        with consenting(ignore_rules=ignore_rules):
+        with consenting(ignore_rules=ignore_rules), fhir_guards.declaring_checked(twin_id):
             return await self._apply(changes, timeout_seconds, authors, dry_run)
 
     async def unshare(

@@ -5,7 +5,6 @@ be private, it refuses itself, also after another member has made that path publ
 """
 
 from collections.abc import Iterable
-from itertools import accumulate
 from typing import Final
 
 from twinledger.client.connection.session import Session
@@ -60,41 +59,6 @@ def has_private_name(twin: Twin, series: str) -> bool:
     paths = {f"{each}/{series}" for each in Section}
     paths -= {f"{each.section}/{each.path}" for each in twin.properties}
     return any(overlap(path, each.path) for path in paths for each in twin.contents)
-
-
-class PrivateNames:
-    """The names that are private on some twins, as series or as properties of any section."""
-
-    def __init__(self) -> None:
-        self._twin_by_name: dict[str, str] = {}
-        self._twin_by_folder: dict[str, str] = {}
-
-    def __bool__(self) -> bool:
-        return bool(self._twin_by_name)
-
-    def add(self, twin_id: str, name: str) -> None:
-        """Adds the name of a series, or the path of a property without its section."""
-        self._twin_by_name.setdefault(name, twin_id)
-        for folder in _at_and_above(name):
-            self._twin_by_folder.setdefault(folder, twin_id)
-
-    def add_twin(self, twin: Twin) -> None:
-        """Adds all private names of a twin."""
-        for series in twin.private_series:
-            self.add(twin.id, series.name)
-        for path in private_paths_of(twin, twin.owner):
-            self.add(twin.id, path.partition("/")[2])
-
-    def twin_with(self, name: str) -> str | None:
-        """Returns a twin with a private name at, above or below a name."""
-        for path in _at_and_above(name):
-            if path in self._twin_by_name:
-                return self._twin_by_name[path]
-        return self._twin_by_folder.get(name)
-
-
-def _at_and_above(path: str) -> Iterable[str]:
-    return accumulate(path.split("/"), lambda folder, segment: f"{folder}/{segment}")
 
 
 async def own_twin(holders: Holders, twin_id: str) -> Twin | None:

@@ -99,7 +99,6 @@ class Comparison:
         replacements: Those that give existing relationships other properties.
         protocol: The protocol version in force.
         is_public: Whether names that are or were private may be published.
-        has_private_models: Whether the importer's member has any; only set if twins are new.
         compared_at_us: The ledger's time before the twins were read.
         denial: Why the importer's member may not register the new models, if so.
         stop: Why its private series cannot be recorded, if so.
@@ -136,7 +135,6 @@ class Comparison:
         self.replacements: list[Write] = []
         self.protocol: int = 1
         self.is_public: bool = False
-        self.has_private_models: bool = False
         self.compared_at_us: int = 0
         self.retirements: list[Write] = []
         self.read_denials: list[Write] = []

@@ -1,7 +1,6 @@
 from twinledger.client.content.opening import proven_content as proven_content
 from twinledger.client.content.opening import with_opened as with_opened
 from twinledger.client.content.private_paths import TWINS_MAX as TWINS_MAX
-from twinledger.client.content.private_paths import PrivateNames as PrivateNames
 from twinledger.client.content.private_paths import is_within as is_within
 from twinledger.client.content.private_paths import overlap as overlap
 from twinledger.client.content.private_paths import private_paths_of as private_paths_of

@@ -13,6 +13,7 @@ from twinledger.client.approvals.seen import digest_of as digest_of
 from twinledger.client.content.contents import selected as selected
 from twinledger.client.content.contents import sharing as sharing
 from twinledger.client.content.contents import unsharing as unsharing
+from twinledger.client.content.fhir.guards import declaring_checked as declaring_checked
 from twinledger.client.correcting.corrector import SeriesCorrector as SeriesCorrector
 from twinledger.client.correcting.corrector import Wanted as Wanted
 from twinledger.client.correcting.periods import withdrawals as withdrawals
@@ -105,6 +106,7 @@ from twinledger.client.sending.path_checks import private_names as private_names
 from twinledger.client.sending.plain_values import SERIES as SERIES
 from twinledger.client.sending.plain_values import PlainValues as PlainValues
 from twinledger.client.sending.plain_values import TwinPath as TwinPath
+from twinledger.client.sending.private_names import find_private_names as find_private_names
 from twinledger.client.sending.sender import Sender as Sender
 from twinledger.client.sending.sender import receipt_of as receipt_of
 from twinledger.client.sending.signing import Draft as Draft

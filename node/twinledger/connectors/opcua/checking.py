@@ -9,8 +9,12 @@ from asyncua.ua.attribute_ids import AttributeIds
 
 from twinledger.client import Finding, Identity, Ledger, connect, operations
 from twinledger.client.internal.connection import redirected, session_of, warn
-from twinledger.client.internal.reading import PrivateNames
-from twinledger.client.internal.writing import declared_paths, has_private_series, private_among
+from twinledger.client.internal.writing import (
+    declared_paths,
+    find_private_names,
+    has_private_series,
+    private_among,
+)
 from twinledger.connectors.opcua.destinations import (
     UNITS,
     Destination,
@@ -199,13 +203,15 @@ async def _refuse_doubtful_twins(
     ]
     if not public:
         return
-    private_names = await _private_names(ledger, settings, destinations)
+    names = (variable.name for variable in public)
+    planned = await _planned_private(ledger, settings, destinations)
+    private = await find_private_names(session_of(ledger), names, planned, None)
     for variable in public:
-        if other := private_names.twin_with(variable.name):
+        if variable.name in private.twins:
             name, twin = path_name(variable.name), twin_name(variable.twin)
             detail = (
-                f"{twin} does not exist, and {name} is private on {twin_name(other)}, so the id may"
-                " be mistyped; nothing was created"
+                f"{twin} does not exist, and {private.describe(variable.name)}, so the id may be"
+                " mistyped; nothing was created"
             )
             step = (
                 f"Check the twin of {variable.label}. If it is right, give it readers, or list"
@@ -214,25 +220,19 @@ async def _refuse_doubtful_twins(
             raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail, next_step=step)
 
 
-async def _private_names(
+async def _planned_private(
     ledger: Ledger, settings: Settings, destinations: Sequence[Destination]
-) -> PrivateNames:
-    """Returns the names that are private, by the settings or on the ledger."""
+) -> set[tuple[str, str]]:
+    """Returns the twins and names that will be private, by the settings or by a private model."""
     session, variables = session_of(ledger), [target.variable for target in destinations]
     series = {(source.twin, source.name) for source in variables if source.kind is Kind.SAMPLE}
     private = set[tuple[str, str]]()
-    if series and await has_private_series(session):  # a private model counts too
+    if series and await has_private_series(session):
         private = await private_among(session, series, None)
     for destination in destinations:
         if _readers(settings, destination) is not None:
             private.add((destination.variable.twin, destination.variable.name))
-    names = PrivateNames()
-    for twin_id, name in sorted(private):
-        names.add(twin_id, name)
-    twins = {target.twin.id: target.twin for target in destinations if target.twin}
-    for twin in twins.values():
-        names.add_twin(twin)
-    return names
+    return private
 
 
 async def _note_private(ledger: Ledger, units: _PrivateUnits) -> None:

@@ -19,7 +19,7 @@ A node that lags does not know every private path. Three things make up for that
   caught up and screened its pool again;
 * the leader, which knows every committed block, screens what is forwarded.
 
-`series_screening` adds the suspects for private series.
+`series_screening` adds the suspects for private series, and `share_exposure` those for FHIR files.
 """
 
 import asyncio
@@ -75,6 +75,7 @@ from twinledger.twins.operations.exposure import (
     undeclared_value,
 )
 from twinledger.twins.operations.series_exposure import with_asked
+from twinledger.twins.operations.share_exposure import unchecked_share
 from twinledger.v1.content_pb2 import PutContent
 from twinledger.v1.operation_pb2 import AskApproval
 from twinledger.v1.private_series_pb2 import BindSeries, CommitSegment, SetPrivateModel
@@ -308,6 +309,8 @@ class Screening:
             return True
         own_puts = PutPaths.of(operations) if len(operations) > 1 else None
         is_declared = transaction.salt.startswith(PUBLIC_SALT)
+        if not is_declared and unchecked_share(chain, operations):
+            return True
         samples = () if is_declared else plain_samples(operations)
         for value in itertools.chain(plain_values(operations), samples):
             twin_id = value.twin_id
@@ -389,7 +392,9 @@ class Screening:
             return missing
         if self._series.is_on and (exposed := self._series.refusal(state, transaction)):
             return exposed
-        return undeclared_refusal(state, undeclared) if undeclared else None
+        if undeclared:
+            return undeclared_refusal(state, undeclared)
+        return None if is_declared else unchecked_share(state, transaction.operations)
 
 
 def _too_early() -> LedgerError:

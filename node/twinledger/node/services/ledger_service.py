@@ -34,6 +34,7 @@ from twinledger.node.segments.reading.source import ReadableFiles, SeriesReads
 from twinledger.node.services import before_protocol_3, older_clients
 from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.path_checks import check_paths
+from twinledger.node.services.private_names import find_private_names
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, render_status
 from twinledger.node.services.simulating import simulate
@@ -155,6 +156,19 @@ class LedgerService:
         def read() -> pb.CheckPathsResponse:
             with self.chain.snapshot() as state:
                 return check_paths(state, request, caller.record.member)
+
+        return await self.readers.run(caller.sender, read)
+
+    @rpc(Audience.PER_CALLER, TRANSACTIONS)
+    async def find_private_names(
+        self, request: pb.FindPrivateNamesRequest, caller: Caller
+    ) -> pb.FindPrivateNamesResponse:
+        """Says which names the caller's member has in private."""
+        await self.notifier.reached_within(await self.reads.height(), _CATCH_UP_S)
+
+        def read() -> pb.FindPrivateNamesResponse:
+            with self.chain.snapshot() as state:
+                return find_private_names(visibility_of(caller, state), request)
 
         return await self.readers.run(caller.sender, read)
 

@@ -1618,6 +1618,162 @@ func (x *CheckPathsResponse) GetStatuses() []PathStatus {
 	return nil
 }
 
+// Asks whether names are private somewhere.
+type FindPrivateNamesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Names of series, and paths of properties without their section. At most 2,000.
+	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindPrivateNamesRequest) Reset() {
+	*x = FindPrivateNamesRequest{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindPrivateNamesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindPrivateNamesRequest) ProtoMessage() {}
+
+func (x *FindPrivateNamesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindPrivateNamesRequest.ProtoReflect.Descriptor instead.
+func (*FindPrivateNamesRequest) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *FindPrivateNamesRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+// A name that lies at, above or below a private one.
+type PrivateName struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in the request.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// One twin on which it is private; empty if the caller may not see that twin.
+	TwinId        string `protobuf:"bytes,2,opt,name=twin_id,json=twinId,proto3" json:"twin_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrivateName) Reset() {
+	*x = PrivateName{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrivateName) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrivateName) ProtoMessage() {}
+
+func (x *PrivateName) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrivateName.ProtoReflect.Descriptor instead.
+func (*PrivateName) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *PrivateName) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PrivateName) GetTwinId() string {
+	if x != nil {
+		return x.TwinId
+	}
+	return ""
+}
+
+// The names that are private.
+type FindPrivateNamesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of the request.
+	Names []*PrivateName `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// Whether the member has a private model, or has or had any private value, file or series.
+	HasPrivateData bool `protobuf:"varint,2,opt,name=has_private_data,json=hasPrivateData,proto3" json:"has_private_data,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *FindPrivateNamesResponse) Reset() {
+	*x = FindPrivateNamesResponse{}
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindPrivateNamesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindPrivateNamesResponse) ProtoMessage() {}
+
+func (x *FindPrivateNamesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindPrivateNamesResponse.ProtoReflect.Descriptor instead.
+func (*FindPrivateNamesResponse) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *FindPrivateNamesResponse) GetNames() []*PrivateName {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *FindPrivateNamesResponse) GetHasPrivateData() bool {
+	if x != nil {
+		return x.HasPrivateData
+	}
+	return false
+}
+
 // Asks from which height a read is linearizable.
 type GetReadHeightRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1627,7 +1783,7 @@ type GetReadHeightRequest struct {
 
 func (x *GetReadHeightRequest) Reset() {
 	*x = GetReadHeightRequest{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[25]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1795,7 @@ func (x *GetReadHeightRequest) String() string {
 func (*GetReadHeightRequest) ProtoMessage() {}
 
 func (x *GetReadHeightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[25]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1808,7 @@ func (x *GetReadHeightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReadHeightRequest.ProtoReflect.Descriptor instead.
 func (*GetReadHeightRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{25}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{28}
 }
 
 // A height that a majority of the nodes confirmed.
@@ -1666,7 +1822,7 @@ type GetReadHeightResponse struct {
 
 func (x *GetReadHeightResponse) Reset() {
 	*x = GetReadHeightResponse{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[26]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1834,7 @@ func (x *GetReadHeightResponse) String() string {
 func (*GetReadHeightResponse) ProtoMessage() {}
 
 func (x *GetReadHeightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[26]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1847,7 @@ func (x *GetReadHeightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReadHeightResponse.ProtoReflect.Descriptor instead.
 func (*GetReadHeightResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{26}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetReadHeightResponse) GetHeight() uint64 {
@@ -1710,7 +1866,7 @@ type HeadClaim struct {
 
 func (x *HeadClaim) Reset() {
 	*x = HeadClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[27]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1878,7 @@ func (x *HeadClaim) String() string {
 func (*HeadClaim) ProtoMessage() {}
 
 func (x *HeadClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[27]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1891,7 @@ func (x *HeadClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadClaim.ProtoReflect.Descriptor instead.
 func (*HeadClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{27}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{30}
 }
 
 // A whole twin.
@@ -1753,7 +1909,7 @@ type TwinClaim struct {
 
 func (x *TwinClaim) Reset() {
 	*x = TwinClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[28]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1921,7 @@ func (x *TwinClaim) String() string {
 func (*TwinClaim) ProtoMessage() {}
 
 func (x *TwinClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[28]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1934,7 @@ func (x *TwinClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinClaim.ProtoReflect.Descriptor instead.
 func (*TwinClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{28}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TwinClaim) GetTwinId() string {
@@ -1817,7 +1973,7 @@ type PropertyClaim struct {
 
 func (x *PropertyClaim) Reset() {
 	*x = PropertyClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[29]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1985,7 @@ func (x *PropertyClaim) String() string {
 func (*PropertyClaim) ProtoMessage() {}
 
 func (x *PropertyClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[29]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +1998,7 @@ func (x *PropertyClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PropertyClaim.ProtoReflect.Descriptor instead.
 func (*PropertyClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{29}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PropertyClaim) GetTwinId() string {
@@ -1879,7 +2035,7 @@ type AbsentClaim struct {
 
 func (x *AbsentClaim) Reset() {
 	*x = AbsentClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[30]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1891,7 +2047,7 @@ func (x *AbsentClaim) String() string {
 func (*AbsentClaim) ProtoMessage() {}
 
 func (x *AbsentClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[30]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1904,7 +2060,7 @@ func (x *AbsentClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbsentClaim.ProtoReflect.Descriptor instead.
 func (*AbsentClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{30}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AbsentClaim) GetTwinId() string {
@@ -1934,7 +2090,7 @@ type HistoryClaim struct {
 
 func (x *HistoryClaim) Reset() {
 	*x = HistoryClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[31]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2102,7 @@ func (x *HistoryClaim) String() string {
 func (*HistoryClaim) ProtoMessage() {}
 
 func (x *HistoryClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[31]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2115,7 @@ func (x *HistoryClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryClaim.ProtoReflect.Descriptor instead.
 func (*HistoryClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{31}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HistoryClaim) GetTwinId() string {
@@ -1991,7 +2147,7 @@ type SilenceClaim struct {
 
 func (x *SilenceClaim) Reset() {
 	*x = SilenceClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[32]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2003,7 +2159,7 @@ func (x *SilenceClaim) String() string {
 func (*SilenceClaim) ProtoMessage() {}
 
 func (x *SilenceClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[32]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2016,7 +2172,7 @@ func (x *SilenceClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilenceClaim.ProtoReflect.Descriptor instead.
 func (*SilenceClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{32}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SilenceClaim) GetTwinId() string {
@@ -2051,7 +2207,7 @@ type TransactionClaim struct {
 
 func (x *TransactionClaim) Reset() {
 	*x = TransactionClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[33]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2219,7 @@ func (x *TransactionClaim) String() string {
 func (*TransactionClaim) ProtoMessage() {}
 
 func (x *TransactionClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[33]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2232,7 @@ func (x *TransactionClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionClaim.ProtoReflect.Descriptor instead.
 func (*TransactionClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{33}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TransactionClaim) GetTransactionId() []byte {
@@ -2097,7 +2253,7 @@ type BlockClaim struct {
 
 func (x *BlockClaim) Reset() {
 	*x = BlockClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[34]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2265,7 @@ func (x *BlockClaim) String() string {
 func (*BlockClaim) ProtoMessage() {}
 
 func (x *BlockClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[34]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2278,7 @@ func (x *BlockClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockClaim.ProtoReflect.Descriptor instead.
 func (*BlockClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{34}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *BlockClaim) GetHeight() uint64 {
@@ -2147,7 +2303,7 @@ type StateClaim struct {
 
 func (x *StateClaim) Reset() {
 	*x = StateClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[35]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +2315,7 @@ func (x *StateClaim) String() string {
 func (*StateClaim) ProtoMessage() {}
 
 func (x *StateClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[35]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,7 +2328,7 @@ func (x *StateClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateClaim.ProtoReflect.Descriptor instead.
 func (*StateClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{35}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StateClaim) GetKeys() [][]byte {
@@ -2209,7 +2365,7 @@ type PartsClaim struct {
 
 func (x *PartsClaim) Reset() {
 	*x = PartsClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[36]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2377,7 @@ func (x *PartsClaim) String() string {
 func (*PartsClaim) ProtoMessage() {}
 
 func (x *PartsClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[36]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2390,7 @@ func (x *PartsClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsClaim.ProtoReflect.Descriptor instead.
 func (*PartsClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{36}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PartsClaim) GetTwins() []*TwinPart {
@@ -2264,7 +2420,7 @@ type TwinPart struct {
 
 func (x *TwinPart) Reset() {
 	*x = TwinPart{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2276,7 +2432,7 @@ func (x *TwinPart) String() string {
 func (*TwinPart) ProtoMessage() {}
 
 func (x *TwinPart) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2289,7 +2445,7 @@ func (x *TwinPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinPart.ProtoReflect.Descriptor instead.
 func (*TwinPart) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{37}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TwinPart) GetTwinId() string {
@@ -2321,7 +2477,7 @@ type UpdatesClaim struct {
 
 func (x *UpdatesClaim) Reset() {
 	*x = UpdatesClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2489,7 @@ func (x *UpdatesClaim) String() string {
 func (*UpdatesClaim) ProtoMessage() {}
 
 func (x *UpdatesClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2502,7 @@ func (x *UpdatesClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatesClaim.ProtoReflect.Descriptor instead.
 func (*UpdatesClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{38}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UpdatesClaim) GetTwinId() string {
@@ -2383,7 +2539,7 @@ type BlockTransactionsClaim struct {
 
 func (x *BlockTransactionsClaim) Reset() {
 	*x = BlockTransactionsClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2551,7 @@ func (x *BlockTransactionsClaim) String() string {
 func (*BlockTransactionsClaim) ProtoMessage() {}
 
 func (x *BlockTransactionsClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2564,7 @@ func (x *BlockTransactionsClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockTransactionsClaim.ProtoReflect.Descriptor instead.
 func (*BlockTransactionsClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{39}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BlockTransactionsClaim) GetHeight() uint64 {
@@ -2450,7 +2606,7 @@ type SeriesClaim struct {
 
 func (x *SeriesClaim) Reset() {
 	*x = SeriesClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2618,7 @@ func (x *SeriesClaim) String() string {
 func (*SeriesClaim) ProtoMessage() {}
 
 func (x *SeriesClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[40]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2631,7 @@ func (x *SeriesClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesClaim.ProtoReflect.Descriptor instead.
 func (*SeriesClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{40}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SeriesClaim) GetTwinId() string {
@@ -2552,7 +2708,7 @@ type SeriesPage struct {
 
 func (x *SeriesPage) Reset() {
 	*x = SeriesPage{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2720,7 @@ func (x *SeriesPage) String() string {
 func (*SeriesPage) ProtoMessage() {}
 
 func (x *SeriesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[41]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2733,7 @@ func (x *SeriesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesPage.ProtoReflect.Descriptor instead.
 func (*SeriesPage) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{41}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SeriesPage) GetFirstFile() uint32 {
@@ -2618,7 +2774,7 @@ type FalseSealClaim struct {
 
 func (x *FalseSealClaim) Reset() {
 	*x = FalseSealClaim{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2786,7 @@ func (x *FalseSealClaim) String() string {
 func (*FalseSealClaim) ProtoMessage() {}
 
 func (x *FalseSealClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[42]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2799,7 @@ func (x *FalseSealClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FalseSealClaim.ProtoReflect.Descriptor instead.
 func (*FalseSealClaim) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{42}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FalseSealClaim) GetTwinId() string {
@@ -2716,7 +2872,7 @@ type ProveRequest struct {
 
 func (x *ProveRequest) Reset() {
 	*x = ProveRequest{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2728,7 +2884,7 @@ func (x *ProveRequest) String() string {
 func (*ProveRequest) ProtoMessage() {}
 
 func (x *ProveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[43]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2741,7 +2897,7 @@ func (x *ProveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveRequest.ProtoReflect.Descriptor instead.
 func (*ProveRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{43}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ProveRequest) GetClaim() isProveRequest_Claim {
@@ -3040,7 +3196,7 @@ type ProveResponse struct {
 
 func (x *ProveResponse) Reset() {
 	*x = ProveResponse{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[44]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3052,7 +3208,7 @@ func (x *ProveResponse) String() string {
 func (*ProveResponse) ProtoMessage() {}
 
 func (x *ProveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[44]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3065,7 +3221,7 @@ func (x *ProveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveResponse.ProtoReflect.Descriptor instead.
 func (*ProveResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{44}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ProveResponse) GetBundle() []byte {
@@ -3109,7 +3265,7 @@ type ProveTwinsRequest struct {
 
 func (x *ProveTwinsRequest) Reset() {
 	*x = ProveTwinsRequest{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[45]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3277,7 @@ func (x *ProveTwinsRequest) String() string {
 func (*ProveTwinsRequest) ProtoMessage() {}
 
 func (x *ProveTwinsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[45]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3290,7 @@ func (x *ProveTwinsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveTwinsRequest.ProtoReflect.Descriptor instead.
 func (*ProveTwinsRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{45}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ProveTwinsRequest) GetTwins() []*TwinClaim {
@@ -3162,7 +3318,7 @@ type ProveTwinsResponse struct {
 
 func (x *ProveTwinsResponse) Reset() {
 	*x = ProveTwinsResponse{}
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[46]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3174,7 +3330,7 @@ func (x *ProveTwinsResponse) String() string {
 func (*ProveTwinsResponse) ProtoMessage() {}
 
 func (x *ProveTwinsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[46]
+	mi := &file_twinledger_v1_ledger_service_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3187,7 +3343,7 @@ func (x *ProveTwinsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProveTwinsResponse.ProtoReflect.Descriptor instead.
 func (*ProveTwinsResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{46}
+	return file_twinledger_v1_ledger_service_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ProveTwinsResponse) GetClaims() [][]byte {
@@ -3291,7 +3447,15 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x11CheckPathsRequest\x12.\n" +
 	"\x05twins\x18\x01 \x03(\v2\x18.twinledger.v1.TwinPathsR\x05twins\"K\n" +
 	"\x12CheckPathsResponse\x125\n" +
-	"\bstatuses\x18\x01 \x03(\x0e2\x19.twinledger.v1.PathStatusR\bstatuses\"\x16\n" +
+	"\bstatuses\x18\x01 \x03(\x0e2\x19.twinledger.v1.PathStatusR\bstatuses\"/\n" +
+	"\x17FindPrivateNamesRequest\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\":\n" +
+	"\vPrivateName\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\atwin_id\x18\x02 \x01(\tR\x06twinId\"v\n" +
+	"\x18FindPrivateNamesResponse\x120\n" +
+	"\x05names\x18\x01 \x03(\v2\x1a.twinledger.v1.PrivateNameR\x05names\x12(\n" +
+	"\x10has_private_data\x18\x02 \x01(\bR\x0ehasPrivateData\"\x16\n" +
 	"\x14GetReadHeightRequest\"/\n" +
 	"\x15GetReadHeightResponse\x12\x16\n" +
 	"\x06height\x18\x01 \x01(\x04R\x06height\"\v\n" +
@@ -3428,13 +3592,14 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x1aPATH_STATUS_PRIVATE_SERIES\x10\x02\x12\x1c\n" +
 	"\x18PATH_STATUS_PRIVATE_NAME\x10\x03\x12\x13\n" +
 	"\x0fPATH_STATUS_NEW\x10\x04\x12\x17\n" +
-	"\x13PATH_STATUS_NO_TWIN\x10\x052\x94\t\n" +
+	"\x13PATH_STATUS_NO_TWIN\x10\x052\xf9\t\n" +
 	"\rLedgerService\x12E\n" +
 	"\x06Submit\x12\x1c.twinledger.v1.SubmitRequest\x1a\x1d.twinledger.v1.SubmitResponse\x12[\n" +
 	"\fSubmitStream\x12\".twinledger.v1.SubmitStreamRequest\x1a#.twinledger.v1.SubmitStreamResponse(\x010\x01\x12K\n" +
 	"\bSimulate\x12\x1e.twinledger.v1.SimulateRequest\x1a\x1f.twinledger.v1.SimulateResponse\x12Q\n" +
 	"\n" +
-	"CheckPaths\x12 .twinledger.v1.CheckPathsRequest\x1a!.twinledger.v1.CheckPathsResponse\x12]\n" +
+	"CheckPaths\x12 .twinledger.v1.CheckPathsRequest\x1a!.twinledger.v1.CheckPathsResponse\x12c\n" +
+	"\x10FindPrivateNames\x12&.twinledger.v1.FindPrivateNamesRequest\x1a'.twinledger.v1.FindPrivateNamesResponse\x12]\n" +
 	"\x0eGetTransaction\x12$.twinledger.v1.GetTransactionRequest\x1a%.twinledger.v1.GetTransactionResponse\x12K\n" +
 	"\bGetBlock\x12\x1e.twinledger.v1.GetBlockRequest\x1a\x1f.twinledger.v1.GetBlockResponse\x12Y\n" +
 	"\fStreamBlocks\x12\".twinledger.v1.StreamBlocksRequest\x1a#.twinledger.v1.StreamBlocksResponse0\x01\x12H\n" +
@@ -3460,132 +3625,138 @@ func file_twinledger_v1_ledger_service_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_ledger_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_twinledger_v1_ledger_service_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_twinledger_v1_ledger_service_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_twinledger_v1_ledger_service_proto_goTypes = []any{
-	(WaitFor)(0),                   // 0: twinledger.v1.WaitFor
-	(Stage)(0),                     // 1: twinledger.v1.Stage
-	(PathStatus)(0),                // 2: twinledger.v1.PathStatus
-	(*TransactionStatus)(nil),      // 3: twinledger.v1.TransactionStatus
-	(*Error)(nil),                  // 4: twinledger.v1.Error
-	(*SubmitResult)(nil),           // 5: twinledger.v1.SubmitResult
-	(*SubmitRequest)(nil),          // 6: twinledger.v1.SubmitRequest
-	(*SubmitResponse)(nil),         // 7: twinledger.v1.SubmitResponse
-	(*SubmitStreamRequest)(nil),    // 8: twinledger.v1.SubmitStreamRequest
-	(*SubmitStreamResponse)(nil),   // 9: twinledger.v1.SubmitStreamResponse
-	(*SimulateRequest)(nil),        // 10: twinledger.v1.SimulateRequest
-	(*SimulateResponse)(nil),       // 11: twinledger.v1.SimulateResponse
-	(*GetTransactionRequest)(nil),  // 12: twinledger.v1.GetTransactionRequest
-	(*GetTransactionResponse)(nil), // 13: twinledger.v1.GetTransactionResponse
-	(*GetBlockRequest)(nil),        // 14: twinledger.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),       // 15: twinledger.v1.GetBlockResponse
-	(*StreamBlocksRequest)(nil),    // 16: twinledger.v1.StreamBlocksRequest
-	(*StreamBlocksResponse)(nil),   // 17: twinledger.v1.StreamBlocksResponse
-	(*GetHeadRequest)(nil),         // 18: twinledger.v1.GetHeadRequest
-	(*GetHeadResponse)(nil),        // 19: twinledger.v1.GetHeadResponse
-	(*ListEvidenceRequest)(nil),    // 20: twinledger.v1.ListEvidenceRequest
-	(*ListEvidenceResponse)(nil),   // 21: twinledger.v1.ListEvidenceResponse
-	(*Evidence)(nil),               // 22: twinledger.v1.Evidence
-	(*GetHeightAtRequest)(nil),     // 23: twinledger.v1.GetHeightAtRequest
-	(*GetHeightAtResponse)(nil),    // 24: twinledger.v1.GetHeightAtResponse
-	(*TwinPaths)(nil),              // 25: twinledger.v1.TwinPaths
-	(*CheckPathsRequest)(nil),      // 26: twinledger.v1.CheckPathsRequest
-	(*CheckPathsResponse)(nil),     // 27: twinledger.v1.CheckPathsResponse
-	(*GetReadHeightRequest)(nil),   // 28: twinledger.v1.GetReadHeightRequest
-	(*GetReadHeightResponse)(nil),  // 29: twinledger.v1.GetReadHeightResponse
-	(*HeadClaim)(nil),              // 30: twinledger.v1.HeadClaim
-	(*TwinClaim)(nil),              // 31: twinledger.v1.TwinClaim
-	(*PropertyClaim)(nil),          // 32: twinledger.v1.PropertyClaim
-	(*AbsentClaim)(nil),            // 33: twinledger.v1.AbsentClaim
-	(*HistoryClaim)(nil),           // 34: twinledger.v1.HistoryClaim
-	(*SilenceClaim)(nil),           // 35: twinledger.v1.SilenceClaim
-	(*TransactionClaim)(nil),       // 36: twinledger.v1.TransactionClaim
-	(*BlockClaim)(nil),             // 37: twinledger.v1.BlockClaim
-	(*StateClaim)(nil),             // 38: twinledger.v1.StateClaim
-	(*PartsClaim)(nil),             // 39: twinledger.v1.PartsClaim
-	(*TwinPart)(nil),               // 40: twinledger.v1.TwinPart
-	(*UpdatesClaim)(nil),           // 41: twinledger.v1.UpdatesClaim
-	(*BlockTransactionsClaim)(nil), // 42: twinledger.v1.BlockTransactionsClaim
-	(*SeriesClaim)(nil),            // 43: twinledger.v1.SeriesClaim
-	(*SeriesPage)(nil),             // 44: twinledger.v1.SeriesPage
-	(*FalseSealClaim)(nil),         // 45: twinledger.v1.FalseSealClaim
-	(*ProveRequest)(nil),           // 46: twinledger.v1.ProveRequest
-	(*ProveResponse)(nil),          // 47: twinledger.v1.ProveResponse
-	(*ProveTwinsRequest)(nil),      // 48: twinledger.v1.ProveTwinsRequest
-	(*ProveTwinsResponse)(nil),     // 49: twinledger.v1.ProveTwinsResponse
-	nil,                            // 50: twinledger.v1.Error.FieldsEntry
-	(*Receipt)(nil),                // 51: twinledger.v1.Receipt
-	(*Twin)(nil),                   // 52: twinledger.v1.Twin
-	(*Block)(nil),                  // 53: twinledger.v1.Block
+	(WaitFor)(0),                     // 0: twinledger.v1.WaitFor
+	(Stage)(0),                       // 1: twinledger.v1.Stage
+	(PathStatus)(0),                  // 2: twinledger.v1.PathStatus
+	(*TransactionStatus)(nil),        // 3: twinledger.v1.TransactionStatus
+	(*Error)(nil),                    // 4: twinledger.v1.Error
+	(*SubmitResult)(nil),             // 5: twinledger.v1.SubmitResult
+	(*SubmitRequest)(nil),            // 6: twinledger.v1.SubmitRequest
+	(*SubmitResponse)(nil),           // 7: twinledger.v1.SubmitResponse
+	(*SubmitStreamRequest)(nil),      // 8: twinledger.v1.SubmitStreamRequest
+	(*SubmitStreamResponse)(nil),     // 9: twinledger.v1.SubmitStreamResponse
+	(*SimulateRequest)(nil),          // 10: twinledger.v1.SimulateRequest
+	(*SimulateResponse)(nil),         // 11: twinledger.v1.SimulateResponse
+	(*GetTransactionRequest)(nil),    // 12: twinledger.v1.GetTransactionRequest
+	(*GetTransactionResponse)(nil),   // 13: twinledger.v1.GetTransactionResponse
+	(*GetBlockRequest)(nil),          // 14: twinledger.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),         // 15: twinledger.v1.GetBlockResponse
+	(*StreamBlocksRequest)(nil),      // 16: twinledger.v1.StreamBlocksRequest
+	(*StreamBlocksResponse)(nil),     // 17: twinledger.v1.StreamBlocksResponse
+	(*GetHeadRequest)(nil),           // 18: twinledger.v1.GetHeadRequest
+	(*GetHeadResponse)(nil),          // 19: twinledger.v1.GetHeadResponse
+	(*ListEvidenceRequest)(nil),      // 20: twinledger.v1.ListEvidenceRequest
+	(*ListEvidenceResponse)(nil),     // 21: twinledger.v1.ListEvidenceResponse
+	(*Evidence)(nil),                 // 22: twinledger.v1.Evidence
+	(*GetHeightAtRequest)(nil),       // 23: twinledger.v1.GetHeightAtRequest
+	(*GetHeightAtResponse)(nil),      // 24: twinledger.v1.GetHeightAtResponse
+	(*TwinPaths)(nil),                // 25: twinledger.v1.TwinPaths
+	(*CheckPathsRequest)(nil),        // 26: twinledger.v1.CheckPathsRequest
+	(*CheckPathsResponse)(nil),       // 27: twinledger.v1.CheckPathsResponse
+	(*FindPrivateNamesRequest)(nil),  // 28: twinledger.v1.FindPrivateNamesRequest
+	(*PrivateName)(nil),              // 29: twinledger.v1.PrivateName
+	(*FindPrivateNamesResponse)(nil), // 30: twinledger.v1.FindPrivateNamesResponse
+	(*GetReadHeightRequest)(nil),     // 31: twinledger.v1.GetReadHeightRequest
+	(*GetReadHeightResponse)(nil),    // 32: twinledger.v1.GetReadHeightResponse
+	(*HeadClaim)(nil),                // 33: twinledger.v1.HeadClaim
+	(*TwinClaim)(nil),                // 34: twinledger.v1.TwinClaim
+	(*PropertyClaim)(nil),            // 35: twinledger.v1.PropertyClaim
+	(*AbsentClaim)(nil),              // 36: twinledger.v1.AbsentClaim
+	(*HistoryClaim)(nil),             // 37: twinledger.v1.HistoryClaim
+	(*SilenceClaim)(nil),             // 38: twinledger.v1.SilenceClaim
+	(*TransactionClaim)(nil),         // 39: twinledger.v1.TransactionClaim
+	(*BlockClaim)(nil),               // 40: twinledger.v1.BlockClaim
+	(*StateClaim)(nil),               // 41: twinledger.v1.StateClaim
+	(*PartsClaim)(nil),               // 42: twinledger.v1.PartsClaim
+	(*TwinPart)(nil),                 // 43: twinledger.v1.TwinPart
+	(*UpdatesClaim)(nil),             // 44: twinledger.v1.UpdatesClaim
+	(*BlockTransactionsClaim)(nil),   // 45: twinledger.v1.BlockTransactionsClaim
+	(*SeriesClaim)(nil),              // 46: twinledger.v1.SeriesClaim
+	(*SeriesPage)(nil),               // 47: twinledger.v1.SeriesPage
+	(*FalseSealClaim)(nil),           // 48: twinledger.v1.FalseSealClaim
+	(*ProveRequest)(nil),             // 49: twinledger.v1.ProveRequest
+	(*ProveResponse)(nil),            // 50: twinledger.v1.ProveResponse
+	(*ProveTwinsRequest)(nil),        // 51: twinledger.v1.ProveTwinsRequest
+	(*ProveTwinsResponse)(nil),       // 52: twinledger.v1.ProveTwinsResponse
+	nil,                              // 53: twinledger.v1.Error.FieldsEntry
+	(*Receipt)(nil),                  // 54: twinledger.v1.Receipt
+	(*Twin)(nil),                     // 55: twinledger.v1.Twin
+	(*Block)(nil),                    // 56: twinledger.v1.Block
 }
 var file_twinledger_v1_ledger_service_proto_depIdxs = []int32{
 	1,  // 0: twinledger.v1.TransactionStatus.stage:type_name -> twinledger.v1.Stage
-	51, // 1: twinledger.v1.TransactionStatus.receipt:type_name -> twinledger.v1.Receipt
-	50, // 2: twinledger.v1.Error.fields:type_name -> twinledger.v1.Error.FieldsEntry
+	54, // 1: twinledger.v1.TransactionStatus.receipt:type_name -> twinledger.v1.Receipt
+	53, // 2: twinledger.v1.Error.fields:type_name -> twinledger.v1.Error.FieldsEntry
 	3,  // 3: twinledger.v1.SubmitResult.status:type_name -> twinledger.v1.TransactionStatus
 	4,  // 4: twinledger.v1.SubmitResult.error:type_name -> twinledger.v1.Error
 	0,  // 5: twinledger.v1.SubmitRequest.wait_for:type_name -> twinledger.v1.WaitFor
 	3,  // 6: twinledger.v1.SubmitResponse.status:type_name -> twinledger.v1.TransactionStatus
 	0,  // 7: twinledger.v1.SubmitStreamRequest.wait_for:type_name -> twinledger.v1.WaitFor
 	5,  // 8: twinledger.v1.SubmitStreamResponse.results:type_name -> twinledger.v1.SubmitResult
-	51, // 9: twinledger.v1.SimulateResponse.receipt:type_name -> twinledger.v1.Receipt
-	52, // 10: twinledger.v1.SimulateResponse.before:type_name -> twinledger.v1.Twin
-	52, // 11: twinledger.v1.SimulateResponse.after:type_name -> twinledger.v1.Twin
+	54, // 9: twinledger.v1.SimulateResponse.receipt:type_name -> twinledger.v1.Receipt
+	55, // 10: twinledger.v1.SimulateResponse.before:type_name -> twinledger.v1.Twin
+	55, // 11: twinledger.v1.SimulateResponse.after:type_name -> twinledger.v1.Twin
 	3,  // 12: twinledger.v1.GetTransactionResponse.status:type_name -> twinledger.v1.TransactionStatus
-	53, // 13: twinledger.v1.GetBlockResponse.block:type_name -> twinledger.v1.Block
-	53, // 14: twinledger.v1.StreamBlocksResponse.block:type_name -> twinledger.v1.Block
+	56, // 13: twinledger.v1.GetBlockResponse.block:type_name -> twinledger.v1.Block
+	56, // 14: twinledger.v1.StreamBlocksResponse.block:type_name -> twinledger.v1.Block
 	22, // 15: twinledger.v1.ListEvidenceResponse.evidence:type_name -> twinledger.v1.Evidence
 	25, // 16: twinledger.v1.CheckPathsRequest.twins:type_name -> twinledger.v1.TwinPaths
 	2,  // 17: twinledger.v1.CheckPathsResponse.statuses:type_name -> twinledger.v1.PathStatus
-	40, // 18: twinledger.v1.PartsClaim.twins:type_name -> twinledger.v1.TwinPart
-	30, // 19: twinledger.v1.ProveRequest.head:type_name -> twinledger.v1.HeadClaim
-	31, // 20: twinledger.v1.ProveRequest.twin:type_name -> twinledger.v1.TwinClaim
-	32, // 21: twinledger.v1.ProveRequest.property:type_name -> twinledger.v1.PropertyClaim
-	33, // 22: twinledger.v1.ProveRequest.absent:type_name -> twinledger.v1.AbsentClaim
-	34, // 23: twinledger.v1.ProveRequest.history:type_name -> twinledger.v1.HistoryClaim
-	35, // 24: twinledger.v1.ProveRequest.silence:type_name -> twinledger.v1.SilenceClaim
-	36, // 25: twinledger.v1.ProveRequest.transaction:type_name -> twinledger.v1.TransactionClaim
-	37, // 26: twinledger.v1.ProveRequest.block:type_name -> twinledger.v1.BlockClaim
-	38, // 27: twinledger.v1.ProveRequest.state:type_name -> twinledger.v1.StateClaim
-	39, // 28: twinledger.v1.ProveRequest.parts:type_name -> twinledger.v1.PartsClaim
-	41, // 29: twinledger.v1.ProveRequest.updates:type_name -> twinledger.v1.UpdatesClaim
-	42, // 30: twinledger.v1.ProveRequest.block_transactions:type_name -> twinledger.v1.BlockTransactionsClaim
-	43, // 31: twinledger.v1.ProveRequest.series:type_name -> twinledger.v1.SeriesClaim
-	45, // 32: twinledger.v1.ProveRequest.false_seal:type_name -> twinledger.v1.FalseSealClaim
-	44, // 33: twinledger.v1.ProveRequest.page:type_name -> twinledger.v1.SeriesPage
-	31, // 34: twinledger.v1.ProveTwinsRequest.twins:type_name -> twinledger.v1.TwinClaim
-	6,  // 35: twinledger.v1.LedgerService.Submit:input_type -> twinledger.v1.SubmitRequest
-	8,  // 36: twinledger.v1.LedgerService.SubmitStream:input_type -> twinledger.v1.SubmitStreamRequest
-	10, // 37: twinledger.v1.LedgerService.Simulate:input_type -> twinledger.v1.SimulateRequest
-	26, // 38: twinledger.v1.LedgerService.CheckPaths:input_type -> twinledger.v1.CheckPathsRequest
-	12, // 39: twinledger.v1.LedgerService.GetTransaction:input_type -> twinledger.v1.GetTransactionRequest
-	14, // 40: twinledger.v1.LedgerService.GetBlock:input_type -> twinledger.v1.GetBlockRequest
-	16, // 41: twinledger.v1.LedgerService.StreamBlocks:input_type -> twinledger.v1.StreamBlocksRequest
-	18, // 42: twinledger.v1.LedgerService.GetHead:input_type -> twinledger.v1.GetHeadRequest
-	23, // 43: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
-	20, // 44: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
-	46, // 45: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
-	46, // 46: twinledger.v1.LedgerService.ProveStream:input_type -> twinledger.v1.ProveRequest
-	48, // 47: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
-	28, // 48: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
-	7,  // 49: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
-	9,  // 50: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
-	11, // 51: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
-	27, // 52: twinledger.v1.LedgerService.CheckPaths:output_type -> twinledger.v1.CheckPathsResponse
-	13, // 53: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
-	15, // 54: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
-	17, // 55: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
-	19, // 56: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
-	24, // 57: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
-	21, // 58: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
-	47, // 59: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
-	47, // 60: twinledger.v1.LedgerService.ProveStream:output_type -> twinledger.v1.ProveResponse
-	49, // 61: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
-	29, // 62: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
-	49, // [49:63] is the sub-list for method output_type
-	35, // [35:49] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	29, // 18: twinledger.v1.FindPrivateNamesResponse.names:type_name -> twinledger.v1.PrivateName
+	43, // 19: twinledger.v1.PartsClaim.twins:type_name -> twinledger.v1.TwinPart
+	33, // 20: twinledger.v1.ProveRequest.head:type_name -> twinledger.v1.HeadClaim
+	34, // 21: twinledger.v1.ProveRequest.twin:type_name -> twinledger.v1.TwinClaim
+	35, // 22: twinledger.v1.ProveRequest.property:type_name -> twinledger.v1.PropertyClaim
+	36, // 23: twinledger.v1.ProveRequest.absent:type_name -> twinledger.v1.AbsentClaim
+	37, // 24: twinledger.v1.ProveRequest.history:type_name -> twinledger.v1.HistoryClaim
+	38, // 25: twinledger.v1.ProveRequest.silence:type_name -> twinledger.v1.SilenceClaim
+	39, // 26: twinledger.v1.ProveRequest.transaction:type_name -> twinledger.v1.TransactionClaim
+	40, // 27: twinledger.v1.ProveRequest.block:type_name -> twinledger.v1.BlockClaim
+	41, // 28: twinledger.v1.ProveRequest.state:type_name -> twinledger.v1.StateClaim
+	42, // 29: twinledger.v1.ProveRequest.parts:type_name -> twinledger.v1.PartsClaim
+	44, // 30: twinledger.v1.ProveRequest.updates:type_name -> twinledger.v1.UpdatesClaim
+	45, // 31: twinledger.v1.ProveRequest.block_transactions:type_name -> twinledger.v1.BlockTransactionsClaim
+	46, // 32: twinledger.v1.ProveRequest.series:type_name -> twinledger.v1.SeriesClaim
+	48, // 33: twinledger.v1.ProveRequest.false_seal:type_name -> twinledger.v1.FalseSealClaim
+	47, // 34: twinledger.v1.ProveRequest.page:type_name -> twinledger.v1.SeriesPage
+	34, // 35: twinledger.v1.ProveTwinsRequest.twins:type_name -> twinledger.v1.TwinClaim
+	6,  // 36: twinledger.v1.LedgerService.Submit:input_type -> twinledger.v1.SubmitRequest
+	8,  // 37: twinledger.v1.LedgerService.SubmitStream:input_type -> twinledger.v1.SubmitStreamRequest
+	10, // 38: twinledger.v1.LedgerService.Simulate:input_type -> twinledger.v1.SimulateRequest
+	26, // 39: twinledger.v1.LedgerService.CheckPaths:input_type -> twinledger.v1.CheckPathsRequest
+	28, // 40: twinledger.v1.LedgerService.FindPrivateNames:input_type -> twinledger.v1.FindPrivateNamesRequest
+	12, // 41: twinledger.v1.LedgerService.GetTransaction:input_type -> twinledger.v1.GetTransactionRequest
+	14, // 42: twinledger.v1.LedgerService.GetBlock:input_type -> twinledger.v1.GetBlockRequest
+	16, // 43: twinledger.v1.LedgerService.StreamBlocks:input_type -> twinledger.v1.StreamBlocksRequest
+	18, // 44: twinledger.v1.LedgerService.GetHead:input_type -> twinledger.v1.GetHeadRequest
+	23, // 45: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
+	20, // 46: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
+	49, // 47: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
+	49, // 48: twinledger.v1.LedgerService.ProveStream:input_type -> twinledger.v1.ProveRequest
+	51, // 49: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
+	31, // 50: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
+	7,  // 51: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
+	9,  // 52: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
+	11, // 53: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
+	27, // 54: twinledger.v1.LedgerService.CheckPaths:output_type -> twinledger.v1.CheckPathsResponse
+	30, // 55: twinledger.v1.LedgerService.FindPrivateNames:output_type -> twinledger.v1.FindPrivateNamesResponse
+	13, // 56: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
+	15, // 57: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
+	17, // 58: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
+	19, // 59: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
+	24, // 60: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
+	21, // 61: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
+	50, // 62: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
+	50, // 63: twinledger.v1.LedgerService.ProveStream:output_type -> twinledger.v1.ProveResponse
+	52, // 64: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
+	32, // 65: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
+	51, // [51:66] is the sub-list for method output_type
+	36, // [36:51] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_ledger_service_proto_init() }
@@ -3602,16 +3773,16 @@ func file_twinledger_v1_ledger_service_proto_init() {
 	file_twinledger_v1_ledger_service_proto_msgTypes[13].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[19].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[22].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[28].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[29].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[30].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[31].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[32].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[33].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[34].OneofWrappers = []any{}
 	file_twinledger_v1_ledger_service_proto_msgTypes[35].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[36].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[40].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[42].OneofWrappers = []any{}
-	file_twinledger_v1_ledger_service_proto_msgTypes[43].OneofWrappers = []any{
+	file_twinledger_v1_ledger_service_proto_msgTypes[38].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[39].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[43].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[45].OneofWrappers = []any{}
+	file_twinledger_v1_ledger_service_proto_msgTypes[46].OneofWrappers = []any{
 		(*ProveRequest_Head)(nil),
 		(*ProveRequest_Twin)(nil),
 		(*ProveRequest_Property)(nil),
@@ -3633,7 +3804,7 @@ func file_twinledger_v1_ledger_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_ledger_service_proto_rawDesc), len(file_twinledger_v1_ledger_service_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   48,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

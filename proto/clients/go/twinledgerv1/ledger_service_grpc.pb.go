@@ -21,20 +21,21 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LedgerService_Submit_FullMethodName         = "/twinledger.v1.LedgerService/Submit"
-	LedgerService_SubmitStream_FullMethodName   = "/twinledger.v1.LedgerService/SubmitStream"
-	LedgerService_Simulate_FullMethodName       = "/twinledger.v1.LedgerService/Simulate"
-	LedgerService_CheckPaths_FullMethodName     = "/twinledger.v1.LedgerService/CheckPaths"
-	LedgerService_GetTransaction_FullMethodName = "/twinledger.v1.LedgerService/GetTransaction"
-	LedgerService_GetBlock_FullMethodName       = "/twinledger.v1.LedgerService/GetBlock"
-	LedgerService_StreamBlocks_FullMethodName   = "/twinledger.v1.LedgerService/StreamBlocks"
-	LedgerService_GetHead_FullMethodName        = "/twinledger.v1.LedgerService/GetHead"
-	LedgerService_GetHeightAt_FullMethodName    = "/twinledger.v1.LedgerService/GetHeightAt"
-	LedgerService_ListEvidence_FullMethodName   = "/twinledger.v1.LedgerService/ListEvidence"
-	LedgerService_Prove_FullMethodName          = "/twinledger.v1.LedgerService/Prove"
-	LedgerService_ProveStream_FullMethodName    = "/twinledger.v1.LedgerService/ProveStream"
-	LedgerService_ProveTwins_FullMethodName     = "/twinledger.v1.LedgerService/ProveTwins"
-	LedgerService_GetReadHeight_FullMethodName  = "/twinledger.v1.LedgerService/GetReadHeight"
+	LedgerService_Submit_FullMethodName           = "/twinledger.v1.LedgerService/Submit"
+	LedgerService_SubmitStream_FullMethodName     = "/twinledger.v1.LedgerService/SubmitStream"
+	LedgerService_Simulate_FullMethodName         = "/twinledger.v1.LedgerService/Simulate"
+	LedgerService_CheckPaths_FullMethodName       = "/twinledger.v1.LedgerService/CheckPaths"
+	LedgerService_FindPrivateNames_FullMethodName = "/twinledger.v1.LedgerService/FindPrivateNames"
+	LedgerService_GetTransaction_FullMethodName   = "/twinledger.v1.LedgerService/GetTransaction"
+	LedgerService_GetBlock_FullMethodName         = "/twinledger.v1.LedgerService/GetBlock"
+	LedgerService_StreamBlocks_FullMethodName     = "/twinledger.v1.LedgerService/StreamBlocks"
+	LedgerService_GetHead_FullMethodName          = "/twinledger.v1.LedgerService/GetHead"
+	LedgerService_GetHeightAt_FullMethodName      = "/twinledger.v1.LedgerService/GetHeightAt"
+	LedgerService_ListEvidence_FullMethodName     = "/twinledger.v1.LedgerService/ListEvidence"
+	LedgerService_Prove_FullMethodName            = "/twinledger.v1.LedgerService/Prove"
+	LedgerService_ProveStream_FullMethodName      = "/twinledger.v1.LedgerService/ProveStream"
+	LedgerService_ProveTwins_FullMethodName       = "/twinledger.v1.LedgerService/ProveTwins"
+	LedgerService_GetReadHeight_FullMethodName    = "/twinledger.v1.LedgerService/GetReadHeight"
 )
 
 // LedgerServiceClient is the client API for LedgerService service.
@@ -55,6 +56,9 @@ type LedgerServiceClient interface {
 	// Says which paths take a value that is not declared public, after all acknowledged writes. A client
 	// asks enough members before it hands such a value to another member's node.
 	CheckPaths(ctx context.Context, in *CheckPathsRequest, opts ...grpc.CallOption) (*CheckPathsResponse, error)
+	// Says which names the caller's member has or had in private on any twin, after all acknowledged
+	// writes. Ask before you create a twin for values whose id may be mistyped.
+	FindPrivateNames(ctx context.Context, in *FindPrivateNamesRequest, opts ...grpc.CallOption) (*FindPrivateNamesResponse, error)
 	// Returns the status of a transaction.
 	GetTransaction(ctx context.Context, in *GetTransactionRequest, opts ...grpc.CallOption) (*GetTransactionResponse, error)
 	// One block.
@@ -126,6 +130,16 @@ func (c *ledgerServiceClient) CheckPaths(ctx context.Context, in *CheckPathsRequ
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CheckPathsResponse)
 	err := c.cc.Invoke(ctx, LedgerService_CheckPaths_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *ledgerServiceClient) FindPrivateNames(ctx context.Context, in *FindPrivateNamesRequest, opts ...grpc.CallOption) (*FindPrivateNamesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindPrivateNamesResponse)
+	err := c.cc.Invoke(ctx, LedgerService_FindPrivateNames_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -262,6 +276,9 @@ type LedgerServiceServer interface {
 	// Says which paths take a value that is not declared public, after all acknowledged writes. A client
 	// asks enough members before it hands such a value to another member's node.
 	CheckPaths(context.Context, *CheckPathsRequest) (*CheckPathsResponse, error)
+	// Says which names the caller's member has or had in private on any twin, after all acknowledged
+	// writes. Ask before you create a twin for values whose id may be mistyped.
+	FindPrivateNames(context.Context, *FindPrivateNamesRequest) (*FindPrivateNamesResponse, error)
 	// Returns the status of a transaction.
 	GetTransaction(context.Context, *GetTransactionRequest) (*GetTransactionResponse, error)
 	// One block.
@@ -307,6 +324,9 @@ func (UnimplementedLedgerServiceServer) Simulate(context.Context, *SimulateReque
 }
 func (UnimplementedLedgerServiceServer) CheckPaths(context.Context, *CheckPathsRequest) (*CheckPathsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckPaths not implemented")
+}
+func (UnimplementedLedgerServiceServer) FindPrivateNames(context.Context, *FindPrivateNamesRequest) (*FindPrivateNamesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindPrivateNames not implemented")
 }
 func (UnimplementedLedgerServiceServer) GetTransaction(context.Context, *GetTransactionRequest) (*GetTransactionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetTransaction not implemented")
@@ -416,6 +436,24 @@ func _LedgerService_CheckPaths_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LedgerServiceServer).CheckPaths(ctx, req.(*CheckPathsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LedgerService_FindPrivateNames_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindPrivateNamesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LedgerServiceServer).FindPrivateNames(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LedgerService_FindPrivateNames_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LedgerServiceServer).FindPrivateNames(ctx, req.(*FindPrivateNamesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -600,6 +638,10 @@ var LedgerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckPaths",
 			Handler:    _LedgerService_CheckPaths_Handler,
+		},
+		{
+			MethodName: "FindPrivateNames",
+			Handler:    _LedgerService_FindPrivateNames_Handler,
 		},
 		{
 			MethodName: "GetTransaction",

@@ -3,13 +3,13 @@
 It also stops a new reader from getting what an import would have kept back.
 """
 
-import re
 from collections.abc import Collection, Iterator
+from contextlib import AbstractContextManager
 from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.content.fhir.dossiers import DETAILS, FOLDERS, PREFIX, RESULTS, Dossier
+from twinledger.client.content.fhir.dossiers import DETAILS, FOLDERS, RESULTS, Dossier
 from twinledger.client.content.fhir.logs import parts_of
 from twinledger.client.content.fhir.register import Register
 from twinledger.client.content.fhir.remains import Search
@@ -20,6 +20,7 @@ from twinledger.client.content.series import TOP, series_named
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
+from twinledger.client.sending.consent import consenting
 from twinledger.exchange.fhir.sensitive import without_narratives
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
@@ -27,8 +28,8 @@ from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of
+from twinledger.twins.operations.share_exposure import FHIR_TWIN_ID
 
-_TWIN_ID: Final = re.compile(rf"{PREFIX}([^:]+)(?::([a-z0-9]+))?-(patient|device)-[0-9a-f]{{20}}")
 _SERIES_ALONE: Final = (
     "this twin's own Observations stay in its files, and can fill the series again"
     " (docs/fhir.md#a-moved-number)."
@@ -39,7 +40,7 @@ async def check_erasure(
     writer: Writer, reads: Reads, opener: Opener, twin: Twin, name: str, seconds: float | None
 ) -> None:
     """Raises BAD_REQUEST if files or other twins would keep what is to be erased."""
-    parts = _TWIN_ID.fullmatch(twin.id)
+    parts = FHIR_TWIN_ID.fullmatch(twin.id)
     if not (parts and (folders := [each for each in FOLDERS if _reaches(twin, name, each)])):
         return
     search = Search(writer, reads, opener, Register(parts[1], parts[2] or ""), seconds)
@@ -86,6 +87,11 @@ async def check_sharing(
         has_narratives = shares_files and not share_narratives and _has_narratives(dossier, folder)
         if (withheld := sorted(labels.difference(share_labels))) or has_narratives:
             raise _sharing_error(f"{folder} of {twin.id}", withheld, has_narratives)
+
+
+def declaring_checked(twin_id: str) -> AbstractContextManager[None]:
+    """Lets nodes take the shares of a `with` block, which `check_sharing` must have passed."""
+    return consenting(public=bool(FHIR_TWIN_ID.fullmatch(twin_id)))
 
 
 def _newly_held(twin: Twin, name: str, folder: str, readers: Collection[str]) -> list[Content]:
@@ -151,7 +157,7 @@ def _reaches(twin: Twin, name: str, folder: str) -> bool:
         series = {each.name for each in series_named(twin, top)}
         return series | {each.path for each in records_named(twin, top) if not each.erased}
 
-    is_imported = bool(_TWIN_ID.fullmatch(twin.id) and parts_of(twin, folder))
+    is_imported = bool(FHIR_TWIN_ID.fullmatch(twin.id) and parts_of(twin, folder))
     return is_imported and not paths(name).isdisjoint(paths(folder))
 
 

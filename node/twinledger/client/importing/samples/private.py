@@ -122,7 +122,6 @@ class PrivatePlan:
                 private_models_key(self._member)
             )
         defaults = decode_private_models(raw) if isinstance(raw, bytes) else {}
-        self._comparison.has_private_models = bool(defaults)
         for twin_id in self._known.twins.keys() & new_models.keys():
             route, series = self._staging.routes.get(twin_id), self._known.twins[twin_id].series
             model = self._comparison.library.get(route.model if route else new_models[twin_id])

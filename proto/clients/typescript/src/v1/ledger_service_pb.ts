@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/ledger_service.proto.
  */
 export const file_twinledger_v1_ledger_service: GenFile = /*@__PURE__*/
-  fileDesc("CiJ0d2lubGVkZ2VyL3YxL2xlZGdlcl9zZXJ2aWNlLnByb3RvEg10d2lubGVkZ2VyLnYxInkKEVRyYW5zYWN0aW9uU3RhdHVzEhYKDnRyYW5zYWN0aW9uX2lkGAEgASgMEiMKBXN0YWdlGAIgASgOMhQudHdpbmxlZGdlci52MS5TdGFnZRInCgdyZWNlaXB0GAMgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSEQoJbmV4dF9zdGVwGAMgASgJEhYKDnJldHJ5X2FmdGVyX3VzGAQgASgDEjAKBmZpZWxkcxgFIAMoCzIgLnR3aW5sZWRnZXIudjEuRXJyb3IuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoMU3VibWl0UmVzdWx0EhAKCHNlcXVlbmNlGAEgASgEEjIKBnN0YXR1cxgCIAEoCzIgLnR3aW5sZWRnZXIudjEuVHJhbnNhY3Rpb25TdGF0dXNIABIlCgVlcnJvchgDIAEoCzIULnR3aW5sZWRnZXIudjEuRXJyb3JIAEIICgZyZXN1bHQiTgoNU3VibWl0UmVxdWVzdBITCgt0cmFuc2FjdGlvbhgBIAEoDBIoCgh3YWl0X2ZvchgCIAEoDjIWLnR3aW5sZWRnZXIudjEuV2FpdEZvciJCCg5TdWJtaXRSZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIlUKE1N1Ym1pdFN0cmVhbVJlcXVlc3QSFAoMdHJhbnNhY3Rpb25zGAEgAygMEigKCHdhaXRfZm9yGAIgASgOMhYudHdpbmxlZGdlci52MS5XYWl0Rm9yIkQKFFN1Ym1pdFN0cmVhbVJlc3BvbnNlEiwKB3Jlc3VsdHMYASADKAsyGy50d2lubGVkZ2VyLnYxLlN1Ym1pdFJlc3VsdCJMCg9TaW11bGF0ZVJlcXVlc3QSEgoKb3BlcmF0aW9ucxgBIAMoDBISCgpjb19hdXRob3JzGAIgAygJEhEKCWlzX3B1YmxpYxgDIAEoCCKEAQoQU2ltdWxhdGVSZXNwb25zZRInCgdyZWNlaXB0GAEgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0EiMKBmJlZm9yZRgCIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIiCgVhZnRlchgDIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbiIvChVHZXRUcmFuc2FjdGlvblJlcXVlc3QSFgoOdHJhbnNhY3Rpb25faWQYASABKAwiSgoWR2V0VHJhbnNhY3Rpb25SZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIiEKD0dldEJsb2NrUmVxdWVzdBIOCgZoZWlnaHQYASABKAQiNwoQR2V0QmxvY2tSZXNwb25zZRIjCgVibG9jaxgBIAEoCzIULnR3aW5sZWRnZXIudjEuQmxvY2siUAoTU3RyZWFtQmxvY2tzUmVxdWVzdBITCgtmcm9tX2hlaWdodBgBIAEoBBIWCgl0b19oZWlnaHQYAiABKARIAIgBAUIMCgpfdG9faGVpZ2h0IjsKFFN0cmVhbUJsb2Nrc1Jlc3BvbnNlEiMKBWJsb2NrGAEgASgLMhQudHdpbmxlZGdlci52MS5CbG9jayIkCg5HZXRIZWFkUmVxdWVzdBISCgptaW5faGVpZ2h0GAEgASgEIocBCg9HZXRIZWFkUmVzcG9uc2USEAoIY2hhaW5faWQYASABKAwSDgoGaGVhZGVyGAIgASgMEhMKC2hlYWRlcl9oYXNoGAMgASgMEg4KBmhlaWdodBgEIAEoBBITCgtjZXJ0aWZpY2F0ZRgFIAEoDBIYChBjZXJ0aWZpZWRfaGVpZ2h0GAYgASgEIhUKE0xpc3RFdmlkZW5jZVJlcXVlc3QiQQoUTGlzdEV2aWRlbmNlUmVzcG9uc2USKQoIZXZpZGVuY2UYASADKAsyFy50d2lubGVkZ2VyLnYxLkV2aWRlbmNlInoKCEV2aWRlbmNlEg8KB3dpdG5lc3MYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIPCgdjb250ZW50GAMgASgMEiAKE2Rpc3F1YWxpZmllZF9oZWlnaHQYBCABKARIAIgBAUIWChRfZGlzcXVhbGlmaWVkX2hlaWdodCIlChJHZXRIZWlnaHRBdFJlcXVlc3QSDwoHdGltZV91cxgBIAEoAyIlChNHZXRIZWlnaHRBdFJlc3BvbnNlEg4KBmhlaWdodBgBIAEoBCJRCglUd2luUGF0aHMSDwoHdHdpbl9pZBgBIAEoCRINCgVwYXRocxgCIAMoCRIWCgluZXdfbW9kZWwYAyABKAlIAIgBAUIMCgpfbmV3X21vZGVsIjwKEUNoZWNrUGF0aHNSZXF1ZXN0EicKBXR3aW5zGAEgAygLMhgudHdpbmxlZGdlci52MS5Ud2luUGF0aHMiQQoSQ2hlY2tQYXRoc1Jlc3BvbnNlEisKCHN0YXR1c2VzGAEgAygOMhkudHdpbmxlZGdlci52MS5QYXRoU3RhdHVzIhYKFEdldFJlYWRIZWlnaHRSZXF1ZXN0IicKFUdldFJlYWRIZWlnaHRSZXNwb25zZRIOCgZoZWlnaHQYASABKAQiCwoJSGVhZENsYWltIk4KCVR3aW5DbGFpbRIPCgd0d2luX2lkGAEgASgJEhMKBmhlaWdodBgCIAEoBEgAiAEBEhAKCHJlYWRhYmxlGAMgASgIQgkKB19oZWlnaHQiTQoNUHJvcGVydHlDbGFpbRIPCgd0d2luX2lkGAEgASgJEgsKA2tleRgCIAEoCRITCgZoZWlnaHQYAyABKARIAIgBAUIJCgdfaGVpZ2h0Ij4KC0Fic2VudENsYWltEg8KB3R3aW5faWQYASABKAkSEwoGaGVpZ2h0GAIgASgESACIAQFCCQoHX2hlaWdodCI/CgxIaXN0b3J5Q2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgZoZWlnaHQYAiABKARIAIgBAUIJCgdfaGVpZ2h0IloKDFNpbGVuY2VDbGFpbRIPCgd0d2luX2lkGAEgASgJEhMKC2Zyb21faGVpZ2h0GAIgASgEEhYKCXRvX2hlaWdodBgDIAEoBEgAiAEBQgwKCl90b19oZWlnaHQiKgoQVHJhbnNhY3Rpb25DbGFpbRIWCg50cmFuc2FjdGlvbl9pZBgBIAEoDCIcCgpCbG9ja0NsYWltEg4KBmhlaWdodBgBIAEoBCJPCgpTdGF0ZUNsYWltEgwKBGtleXMYASADKAwSEwoGaGVpZ2h0GAIgASgESACIAQESEwoLcHVibGljX3BhcnQYAyABKAhCCQoHX2hlaWdodCJUCgpQYXJ0c0NsYWltEiYKBXR3aW5zGAEgAygLMhcudHdpbmxlZGdlci52MS5Ud2luUGFydBITCgZoZWlnaHQYAiABKARIAIgBAUIJCgdfaGVpZ2h0IikKCFR3aW5QYXJ0Eg8KB3R3aW5faWQYASABKAkSDAoEa2V5cxgCIAMoCSJJCgxVcGRhdGVzQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRIVCg1hZnRlcl92ZXJzaW9uGAIgASgEEhEKCXBhZ2Vfc2l6ZRgDIAEoDSI5ChZCbG9ja1RyYW5zYWN0aW9uc0NsYWltEg4KBmhlaWdodBgBIAEoBBIPCgdpbmRleGVzGAIgAygNIrABCgtTZXJpZXNDbGFpbRIPCgd0d2luX2lkGAEgASgJEg4KBnNlcmllcxgCIAEoCRIPCgdmcm9tX3VzGAMgASgDEg0KBXRvX3VzGAQgASgDEg4KBmRldGFpbBgFIAEoCRITCgZoZWlnaHQYBiABKARIAIgBARIYChB3aXRob3V0X2JpbmRpbmdzGAcgAygNEhYKDndpdGhvdXRfcHVibGljGAggASgIQgkKB19oZWlnaHQiRgoKU2VyaWVzUGFnZRISCgpmaXJzdF9maWxlGAEgASgNEhMKC29ubHlfbnVtYmVyGAIgASgIEg8KB3NldmVyYWwYAyADKAkiXgoORmFsc2VTZWFsQ2xhaW0SDwoHdHdpbl9pZBgBIAEoCRIOCgZzZXJpZXMYAiABKAkSCwoDZGF5GAMgASgNEhMKBmhlaWdodBgEIAEoBEgAiAEBQgkKB19oZWlnaHQiygYKDFByb3ZlUmVxdWVzdBIoCgRoZWFkGAEgASgLMhgudHdpbmxlZGdlci52MS5IZWFkQ2xhaW1IABIoCgR0d2luGAIgASgLMhgudHdpbmxlZGdlci52MS5Ud2luQ2xhaW1IABIwCghwcm9wZXJ0eRgDIAEoCzIcLnR3aW5sZWRnZXIudjEuUHJvcGVydHlDbGFpbUgAEiwKBmFic2VudBgEIAEoCzIaLnR3aW5sZWRnZXIudjEuQWJzZW50Q2xhaW1IABIuCgdoaXN0b3J5GAUgASgLMhsudHdpbmxlZGdlci52MS5IaXN0b3J5Q2xhaW1IABIuCgdzaWxlbmNlGAYgASgLMhsudHdpbmxlZGdlci52MS5TaWxlbmNlQ2xhaW1IABI2Cgt0cmFuc2FjdGlvbhgHIAEoCzIfLnR3aW5sZWRnZXIudjEuVHJhbnNhY3Rpb25DbGFpbUgAEioKBWJsb2NrGAkgASgLMhkudHdpbmxlZGdlci52MS5CbG9ja0NsYWltSAASKgoFc3RhdGUYCiABKAsyGS50d2lubGVkZ2VyLnYxLlN0YXRlQ2xhaW1IABIqCgVwYXJ0cxgLIAEoCzIZLnR3aW5sZWRnZXIudjEuUGFydHNDbGFpbUgAEi4KB3VwZGF0ZXMYDCABKAsyGy50d2lubGVkZ2VyLnYxLlVwZGF0ZXNDbGFpbUgAEkMKEmJsb2NrX3RyYW5zYWN0aW9ucxgNIAEoCzIlLnR3aW5sZWRnZXIudjEuQmxvY2tUcmFuc2FjdGlvbnNDbGFpbUgAEiwKBnNlcmllcxgSIAEoCzIaLnR3aW5sZWRnZXIudjEuU2VyaWVzQ2xhaW1IABIzCgpmYWxzZV9zZWFsGBQgASgLMh0udHdpbmxlZGdlci52MS5GYWxzZVNlYWxDbGFpbUgAEhQKDHRydXN0ZWRfc2l6ZRgIIAEoBBISCgp1bmRlcl9zaXplGA4gASgEEhIKCm1pbl9oZWlnaHQYDyABKAQSDwoHc2V0dGxlZBgQIAEoCBIRCgl3aXRoX2hlYWQYESABKAgSJwoEcGFnZRgeIAEoCzIZLnR3aW5sZWRnZXIudjEuU2VyaWVzUGFnZUIHCgVjbGFpbSJdCg1Qcm92ZVJlc3BvbnNlEg4KBmJ1bmRsZRgBIAEoDBINCgVjbGFpbRgCIAEoDBIaChJ1bmNlcnRpZmllZF9oZWlnaHQYAyABKAQSEQoJbmV4dF9maWxlGAQgASgNIlAKEVByb3ZlVHdpbnNSZXF1ZXN0EicKBXR3aW5zGAEgAygLMhgudHdpbmxlZGdlci52MS5Ud2luQ2xhaW0SEgoKdW5kZXJfc2l6ZRgCIAEoBCIkChJQcm92ZVR3aW5zUmVzcG9uc2USDgoGY2xhaW1zGAEgAygMKmYKB1dhaXRGb3ISGAoUV0FJVF9GT1JfVU5TUEVDSUZJRUQQABIRCg1XQUlUX0ZPUl9OT05FEAESFgoSV0FJVF9GT1JfQ09NTUlUVEVEEAISFgoSV0FJVF9GT1JfQ0VSVElGSUVEEAMqlQEKBVN0YWdlEhUKEVNUQUdFX1VOU1BFQ0lGSUVEEAASEQoNU1RBR0VfVU5LTk9XThABEhEKDVNUQUdFX1BFTkRJTkcQAhITCg9TVEFHRV9DT01NSVRURUQQAxISCg5TVEFHRV9SRUpFQ1RFRBAEEhEKDVNUQUdFX0VYUElSRUQQBRITCg9TVEFHRV9DRVJUSUZJRUQQBiqtAQoKUGF0aFN0YXR1cxIbChdQQVRIX1NUQVRVU19VTlNQRUNJRklFRBAAEhYKElBBVEhfU1RBVFVTX1BVQkxJQxABEh4KGlBBVEhfU1RBVFVTX1BSSVZBVEVfU0VSSUVTEAISHAoYUEFUSF9TVEFUVVNfUFJJVkFURV9OQU1FEAMSEwoPUEFUSF9TVEFUVVNfTkVXEAQSFwoTUEFUSF9TVEFUVVNfTk9fVFdJThAFMpQJCg1MZWRnZXJTZXJ2aWNlEkUKBlN1Ym1pdBIcLnR3aW5sZWRnZXIudjEuU3VibWl0UmVxdWVzdBodLnR3aW5sZWRnZXIudjEuU3VibWl0UmVzcG9uc2USWwoMU3VibWl0U3RyZWFtEiIudHdpbmxlZGdlci52MS5TdWJtaXRTdHJlYW1SZXF1ZXN0GiMudHdpbmxlZGdlci52MS5TdWJtaXRTdHJlYW1SZXNwb25zZSgBMAESSwoIU2ltdWxhdGUSHi50d2lubGVkZ2VyLnYxLlNpbXVsYXRlUmVxdWVzdBofLnR3aW5sZWRnZXIudjEuU2ltdWxhdGVSZXNwb25zZRJRCgpDaGVja1BhdGhzEiAudHdpbmxlZGdlci52MS5DaGVja1BhdGhzUmVxdWVzdBohLnR3aW5sZWRnZXIudjEuQ2hlY2tQYXRoc1Jlc3BvbnNlEl0KDkdldFRyYW5zYWN0aW9uEiQudHdpbmxlZGdlci52MS5HZXRUcmFuc2FjdGlvblJlcXVlc3QaJS50d2lubGVkZ2VyLnYxLkdldFRyYW5zYWN0aW9uUmVzcG9uc2USSwoIR2V0QmxvY2sSHi50d2lubGVkZ2VyLnYxLkdldEJsb2NrUmVxdWVzdBofLnR3aW5sZWRnZXIudjEuR2V0QmxvY2tSZXNwb25zZRJZCgxTdHJlYW1CbG9ja3MSIi50d2lubGVkZ2VyLnYxLlN0cmVhbUJsb2Nrc1JlcXVlc3QaIy50d2lubGVkZ2VyLnYxLlN0cmVhbUJsb2Nrc1Jlc3BvbnNlMAESSAoHR2V0SGVhZBIdLnR3aW5sZWRnZXIudjEuR2V0SGVhZFJlcXVlc3QaHi50d2lubGVkZ2VyLnYxLkdldEhlYWRSZXNwb25zZRJUCgtHZXRIZWlnaHRBdBIhLnR3aW5sZWRnZXIudjEuR2V0SGVpZ2h0QXRSZXF1ZXN0GiIudHdpbmxlZGdlci52MS5HZXRIZWlnaHRBdFJlc3BvbnNlElcKDExpc3RFdmlkZW5jZRIiLnR3aW5sZWRnZXIudjEuTGlzdEV2aWRlbmNlUmVxdWVzdBojLnR3aW5sZWRnZXIudjEuTGlzdEV2aWRlbmNlUmVzcG9uc2USQgoFUHJvdmUSGy50d2lubGVkZ2VyLnYxLlByb3ZlUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuUHJvdmVSZXNwb25zZRJMCgtQcm92ZVN0cmVhbRIbLnR3aW5sZWRnZXIudjEuUHJvdmVSZXF1ZXN0GhwudHdpbmxlZGdlci52MS5Qcm92ZVJlc3BvbnNlKAEwARJRCgpQcm92ZVR3aW5zEiAudHdpbmxlZGdlci52MS5Qcm92ZVR3aW5zUmVxdWVzdBohLnR3aW5sZWRnZXIudjEuUHJvdmVUd2luc1Jlc3BvbnNlEloKDUdldFJlYWRIZWlnaHQSIy50d2lubGVkZ2VyLnYxLkdldFJlYWRIZWlnaHRSZXF1ZXN0GiQudHdpbmxlZGdlci52MS5HZXRSZWFkSGVpZ2h0UmVzcG9uc2VCQkISTGVkZ2VyU2VydmljZVByb3RvUAFaKnR3aW5sZWRnZXIuZXhhbXBsZS90d2lubGVkZ2VyL3R3aW5sZWRnZXJ2MWIGcHJvdG8z", [file_twinledger_v1_block, file_twinledger_v1_twin_service]);
+  fileDesc("CiJ0d2lubGVkZ2VyL3YxL2xlZGdlcl9zZXJ2aWNlLnByb3RvEg10d2lubGVkZ2VyLnYxInkKEVRyYW5zYWN0aW9uU3RhdHVzEhYKDnRyYW5zYWN0aW9uX2lkGAEgASgMEiMKBXN0YWdlGAIgASgOMhQudHdpbmxlZGdlci52MS5TdGFnZRInCgdyZWNlaXB0GAMgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0IrIBCgVFcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkSEQoJbmV4dF9zdGVwGAMgASgJEhYKDnJldHJ5X2FmdGVyX3VzGAQgASgDEjAKBmZpZWxkcxgFIAMoCzIgLnR3aW5sZWRnZXIudjEuRXJyb3IuRmllbGRzRW50cnkaLQoLRmllbGRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKFAQoMU3VibWl0UmVzdWx0EhAKCHNlcXVlbmNlGAEgASgEEjIKBnN0YXR1cxgCIAEoCzIgLnR3aW5sZWRnZXIudjEuVHJhbnNhY3Rpb25TdGF0dXNIABIlCgVlcnJvchgDIAEoCzIULnR3aW5sZWRnZXIudjEuRXJyb3JIAEIICgZyZXN1bHQiTgoNU3VibWl0UmVxdWVzdBITCgt0cmFuc2FjdGlvbhgBIAEoDBIoCgh3YWl0X2ZvchgCIAEoDjIWLnR3aW5sZWRnZXIudjEuV2FpdEZvciJCCg5TdWJtaXRSZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIlUKE1N1Ym1pdFN0cmVhbVJlcXVlc3QSFAoMdHJhbnNhY3Rpb25zGAEgAygMEigKCHdhaXRfZm9yGAIgASgOMhYudHdpbmxlZGdlci52MS5XYWl0Rm9yIkQKFFN1Ym1pdFN0cmVhbVJlc3BvbnNlEiwKB3Jlc3VsdHMYASADKAsyGy50d2lubGVkZ2VyLnYxLlN1Ym1pdFJlc3VsdCJMCg9TaW11bGF0ZVJlcXVlc3QSEgoKb3BlcmF0aW9ucxgBIAMoDBISCgpjb19hdXRob3JzGAIgAygJEhEKCWlzX3B1YmxpYxgDIAEoCCKEAQoQU2ltdWxhdGVSZXNwb25zZRInCgdyZWNlaXB0GAEgASgLMhYudHdpbmxlZGdlci52MS5SZWNlaXB0EiMKBmJlZm9yZRgCIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIiCgVhZnRlchgDIAMoCzITLnR3aW5sZWRnZXIudjEuVHdpbiIvChVHZXRUcmFuc2FjdGlvblJlcXVlc3QSFgoOdHJhbnNhY3Rpb25faWQYASABKAwiSgoWR2V0VHJhbnNhY3Rpb25SZXNwb25zZRIwCgZzdGF0dXMYASABKAsyIC50d2lubGVkZ2VyLnYxLlRyYW5zYWN0aW9uU3RhdHVzIiEKD0dldEJsb2NrUmVxdWVzdBIOCgZoZWlnaHQYASABKAQiNwoQR2V0QmxvY2tSZXNwb25zZRIjCgVibG9jaxgBIAEoCzIULnR3aW5sZWRnZXIudjEuQmxvY2siUAoTU3RyZWFtQmxvY2tzUmVxdWVzdBITCgtmcm9tX2hlaWdodBgBIAEoBBIWCgl0b19oZWlnaHQYAiABKARIAIgBAUIMCgpfdG9faGVpZ2h0IjsKFFN0cmVhbUJsb2Nrc1Jlc3BvbnNlEiMKBWJsb2NrGAEgASgLMhQudHdpbmxlZGdlci52MS5CbG9jayIkCg5HZXRIZWFkUmVxdWVzdBISCgptaW5faGVpZ2h0GAEgASgEIocBCg9HZXRIZWFkUmVzcG9uc2USEAoIY2hhaW5faWQYASABKAwSDgoGaGVhZGVyGAIgASgMEhMKC2hlYWRlcl9oYXNoGAMgASgMEg4KBmhlaWdodBgEIAEoBBITCgtjZXJ0aWZpY2F0ZRgFIAEoDBIYChBjZXJ0aWZpZWRfaGVpZ2h0GAYgASgEIhUKE0xpc3RFdmlkZW5jZVJlcXVlc3QiQQoUTGlzdEV2aWRlbmNlUmVzcG9uc2USKQoIZXZpZGVuY2UYASADKAsyFy50d2lubGVkZ2VyLnYxLkV2aWRlbmNlInoKCEV2aWRlbmNlEg8KB3dpdG5lc3MYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIPCgdjb250ZW50GAMgASgMEiAKE2Rpc3F1YWxpZmllZF9oZWlnaHQYBCABKARIAIgBAUIWChRfZGlzcXVhbGlmaWVkX2hlaWdodCIlChJHZXRIZWlnaHRBdFJlcXVlc3QSDwoHdGltZV91cxgBIAEoAyIlChNHZXRIZWlnaHRBdFJlc3BvbnNlEg4KBmhlaWdodBgBIAEoBCJRCglUd2luUGF0aHMSDwoHdHdpbl9pZBgBIAEoCRINCgVwYXRocxgCIAMoCRIWCgluZXdfbW9kZWwYAyABKAlIAIgBAUIMCgpfbmV3X21vZGVsIjwKEUNoZWNrUGF0aHNSZXF1ZXN0EicKBXR3aW5zGAEgAygLMhgudHdpbmxlZGdlci52MS5Ud2luUGF0aHMiQQoSQ2hlY2tQYXRoc1Jlc3BvbnNlEisKCHN0YXR1c2VzGAEgAygOMhkudHdpbmxlZGdlci52MS5QYXRoU3RhdHVzIigKF0ZpbmRQcml2YXRlTmFtZXNSZXF1ZXN0Eg0KBW5hbWVzGAEgAygJIiwKC1ByaXZhdGVOYW1lEgwKBG5hbWUYASABKAkSDwoHdHdpbl9pZBgCIAEoCSJfChhGaW5kUHJpdmF0ZU5hbWVzUmVzcG9uc2USKQoFbmFtZXMYASADKAsyGi50d2lubGVkZ2VyLnYxLlByaXZhdGVOYW1lEhgKEGhhc19wcml2YXRlX2RhdGEYAiABKAgiFgoUR2V0UmVhZEhlaWdodFJlcXVlc3QiJwoVR2V0UmVhZEhlaWdodFJlc3BvbnNlEg4KBmhlaWdodBgBIAEoBCILCglIZWFkQ2xhaW0iTgoJVHdpbkNsYWltEg8KB3R3aW5faWQYASABKAkSEwoGaGVpZ2h0GAIgASgESACIAQESEAoIcmVhZGFibGUYAyABKAhCCQoHX2hlaWdodCJNCg1Qcm9wZXJ0eUNsYWltEg8KB3R3aW5faWQYASABKAkSCwoDa2V5GAIgASgJEhMKBmhlaWdodBgDIAEoBEgAiAEBQgkKB19oZWlnaHQiPgoLQWJzZW50Q2xhaW0SDwoHdHdpbl9pZBgBIAEoCRITCgZoZWlnaHQYAiABKARIAIgBAUIJCgdfaGVpZ2h0Ij8KDEhpc3RvcnlDbGFpbRIPCgd0d2luX2lkGAEgASgJEhMKBmhlaWdodBgCIAEoBEgAiAEBQgkKB19oZWlnaHQiWgoMU2lsZW5jZUNsYWltEg8KB3R3aW5faWQYASABKAkSEwoLZnJvbV9oZWlnaHQYAiABKAQSFgoJdG9faGVpZ2h0GAMgASgESACIAQFCDAoKX3RvX2hlaWdodCIqChBUcmFuc2FjdGlvbkNsYWltEhYKDnRyYW5zYWN0aW9uX2lkGAEgASgMIhwKCkJsb2NrQ2xhaW0SDgoGaGVpZ2h0GAEgASgEIk8KClN0YXRlQ2xhaW0SDAoEa2V5cxgBIAMoDBITCgZoZWlnaHQYAiABKARIAIgBARITCgtwdWJsaWNfcGFydBgDIAEoCEIJCgdfaGVpZ2h0IlQKClBhcnRzQ2xhaW0SJgoFdHdpbnMYASADKAsyFy50d2lubGVkZ2VyLnYxLlR3aW5QYXJ0EhMKBmhlaWdodBgCIAEoBEgAiAEBQgkKB19oZWlnaHQiKQoIVHdpblBhcnQSDwoHdHdpbl9pZBgBIAEoCRIMCgRrZXlzGAIgAygJIkkKDFVwZGF0ZXNDbGFpbRIPCgd0d2luX2lkGAEgASgJEhUKDWFmdGVyX3ZlcnNpb24YAiABKAQSEQoJcGFnZV9zaXplGAMgASgNIjkKFkJsb2NrVHJhbnNhY3Rpb25zQ2xhaW0SDgoGaGVpZ2h0GAEgASgEEg8KB2luZGV4ZXMYAiADKA0isAEKC1Nlcmllc0NsYWltEg8KB3R3aW5faWQYASABKAkSDgoGc2VyaWVzGAIgASgJEg8KB2Zyb21fdXMYAyABKAMSDQoFdG9fdXMYBCABKAMSDgoGZGV0YWlsGAUgASgJEhMKBmhlaWdodBgGIAEoBEgAiAEBEhgKEHdpdGhvdXRfYmluZGluZ3MYByADKA0SFgoOd2l0aG91dF9wdWJsaWMYCCABKAhCCQoHX2hlaWdodCJGCgpTZXJpZXNQYWdlEhIKCmZpcnN0X2ZpbGUYASABKA0SEwoLb25seV9udW1iZXIYAiABKAgSDwoHc2V2ZXJhbBgDIAMoCSJeCg5GYWxzZVNlYWxDbGFpbRIPCgd0d2luX2lkGAEgASgJEg4KBnNlcmllcxgCIAEoCRILCgNkYXkYAyABKA0SEwoGaGVpZ2h0GAQgASgESACIAQFCCQoHX2hlaWdodCLKBgoMUHJvdmVSZXF1ZXN0EigKBGhlYWQYASABKAsyGC50d2lubGVkZ2VyLnYxLkhlYWRDbGFpbUgAEigKBHR3aW4YAiABKAsyGC50d2lubGVkZ2VyLnYxLlR3aW5DbGFpbUgAEjAKCHByb3BlcnR5GAMgASgLMhwudHdpbmxlZGdlci52MS5Qcm9wZXJ0eUNsYWltSAASLAoGYWJzZW50GAQgASgLMhoudHdpbmxlZGdlci52MS5BYnNlbnRDbGFpbUgAEi4KB2hpc3RvcnkYBSABKAsyGy50d2lubGVkZ2VyLnYxLkhpc3RvcnlDbGFpbUgAEi4KB3NpbGVuY2UYBiABKAsyGy50d2lubGVkZ2VyLnYxLlNpbGVuY2VDbGFpbUgAEjYKC3RyYW5zYWN0aW9uGAcgASgLMh8udHdpbmxlZGdlci52MS5UcmFuc2FjdGlvbkNsYWltSAASKgoFYmxvY2sYCSABKAsyGS50d2lubGVkZ2VyLnYxLkJsb2NrQ2xhaW1IABIqCgVzdGF0ZRgKIAEoCzIZLnR3aW5sZWRnZXIudjEuU3RhdGVDbGFpbUgAEioKBXBhcnRzGAsgASgLMhkudHdpbmxlZGdlci52MS5QYXJ0c0NsYWltSAASLgoHdXBkYXRlcxgMIAEoCzIbLnR3aW5sZWRnZXIudjEuVXBkYXRlc0NsYWltSAASQwoSYmxvY2tfdHJhbnNhY3Rpb25zGA0gASgLMiUudHdpbmxlZGdlci52MS5CbG9ja1RyYW5zYWN0aW9uc0NsYWltSAASLAoGc2VyaWVzGBIgASgLMhoudHdpbmxlZGdlci52MS5TZXJpZXNDbGFpbUgAEjMKCmZhbHNlX3NlYWwYFCABKAsyHS50d2lubGVkZ2VyLnYxLkZhbHNlU2VhbENsYWltSAASFAoMdHJ1c3RlZF9zaXplGAggASgEEhIKCnVuZGVyX3NpemUYDiABKAQSEgoKbWluX2hlaWdodBgPIAEoBBIPCgdzZXR0bGVkGBAgASgIEhEKCXdpdGhfaGVhZBgRIAEoCBInCgRwYWdlGB4gASgLMhkudHdpbmxlZGdlci52MS5TZXJpZXNQYWdlQgcKBWNsYWltIl0KDVByb3ZlUmVzcG9uc2USDgoGYnVuZGxlGAEgASgMEg0KBWNsYWltGAIgASgMEhoKEnVuY2VydGlmaWVkX2hlaWdodBgDIAEoBBIRCgluZXh0X2ZpbGUYBCABKA0iUAoRUHJvdmVUd2luc1JlcXVlc3QSJwoFdHdpbnMYASADKAsyGC50d2lubGVkZ2VyLnYxLlR3aW5DbGFpbRISCgp1bmRlcl9zaXplGAIgASgEIiQKElByb3ZlVHdpbnNSZXNwb25zZRIOCgZjbGFpbXMYASADKAwqZgoHV2FpdEZvchIYChRXQUlUX0ZPUl9VTlNQRUNJRklFRBAAEhEKDVdBSVRfRk9SX05PTkUQARIWChJXQUlUX0ZPUl9DT01NSVRURUQQAhIWChJXQUlUX0ZPUl9DRVJUSUZJRUQQAyqVAQoFU3RhZ2USFQoRU1RBR0VfVU5TUEVDSUZJRUQQABIRCg1TVEFHRV9VTktOT1dOEAESEQoNU1RBR0VfUEVORElORxACEhMKD1NUQUdFX0NPTU1JVFRFRBADEhIKDlNUQUdFX1JFSkVDVEVEEAQSEQoNU1RBR0VfRVhQSVJFRBAFEhMKD1NUQUdFX0NFUlRJRklFRBAGKq0BCgpQYXRoU3RhdHVzEhsKF1BBVEhfU1RBVFVTX1VOU1BFQ0lGSUVEEAASFgoSUEFUSF9TVEFUVVNfUFVCTElDEAESHgoaUEFUSF9TVEFUVVNfUFJJVkFURV9TRVJJRVMQAhIcChhQQVRIX1NUQVRVU19QUklWQVRFX05BTUUQAxITCg9QQVRIX1NUQVRVU19ORVcQBBIXChNQQVRIX1NUQVRVU19OT19UV0lOEAUy+QkKDUxlZGdlclNlcnZpY2USRQoGU3VibWl0EhwudHdpbmxlZGdlci52MS5TdWJtaXRSZXF1ZXN0Gh0udHdpbmxlZGdlci52MS5TdWJtaXRSZXNwb25zZRJbCgxTdWJtaXRTdHJlYW0SIi50d2lubGVkZ2VyLnYxLlN1Ym1pdFN0cmVhbVJlcXVlc3QaIy50d2lubGVkZ2VyLnYxLlN1Ym1pdFN0cmVhbVJlc3BvbnNlKAEwARJLCghTaW11bGF0ZRIeLnR3aW5sZWRnZXIudjEuU2ltdWxhdGVSZXF1ZXN0Gh8udHdpbmxlZGdlci52MS5TaW11bGF0ZVJlc3BvbnNlElEKCkNoZWNrUGF0aHMSIC50d2lubGVkZ2VyLnYxLkNoZWNrUGF0aHNSZXF1ZXN0GiEudHdpbmxlZGdlci52MS5DaGVja1BhdGhzUmVzcG9uc2USYwoQRmluZFByaXZhdGVOYW1lcxImLnR3aW5sZWRnZXIudjEuRmluZFByaXZhdGVOYW1lc1JlcXVlc3QaJy50d2lubGVkZ2VyLnYxLkZpbmRQcml2YXRlTmFtZXNSZXNwb25zZRJdCg5HZXRUcmFuc2FjdGlvbhIkLnR3aW5sZWRnZXIudjEuR2V0VHJhbnNhY3Rpb25SZXF1ZXN0GiUudHdpbmxlZGdlci52MS5HZXRUcmFuc2FjdGlvblJlc3BvbnNlEksKCEdldEJsb2NrEh4udHdpbmxlZGdlci52MS5HZXRCbG9ja1JlcXVlc3QaHy50d2lubGVkZ2VyLnYxLkdldEJsb2NrUmVzcG9uc2USWQoMU3RyZWFtQmxvY2tzEiIudHdpbmxlZGdlci52MS5TdHJlYW1CbG9ja3NSZXF1ZXN0GiMudHdpbmxlZGdlci52MS5TdHJlYW1CbG9ja3NSZXNwb25zZTABEkgKB0dldEhlYWQSHS50d2lubGVkZ2VyLnYxLkdldEhlYWRSZXF1ZXN0Gh4udHdpbmxlZGdlci52MS5HZXRIZWFkUmVzcG9uc2USVAoLR2V0SGVpZ2h0QXQSIS50d2lubGVkZ2VyLnYxLkdldEhlaWdodEF0UmVxdWVzdBoiLnR3aW5sZWRnZXIudjEuR2V0SGVpZ2h0QXRSZXNwb25zZRJXCgxMaXN0RXZpZGVuY2USIi50d2lubGVkZ2VyLnYxLkxpc3RFdmlkZW5jZVJlcXVlc3QaIy50d2lubGVkZ2VyLnYxLkxpc3RFdmlkZW5jZVJlc3BvbnNlEkIKBVByb3ZlEhsudHdpbmxlZGdlci52MS5Qcm92ZVJlcXVlc3QaHC50d2lubGVkZ2VyLnYxLlByb3ZlUmVzcG9uc2USTAoLUHJvdmVTdHJlYW0SGy50d2lubGVkZ2VyLnYxLlByb3ZlUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuUHJvdmVSZXNwb25zZSgBMAESUQoKUHJvdmVUd2lucxIgLnR3aW5sZWRnZXIudjEuUHJvdmVUd2luc1JlcXVlc3QaIS50d2lubGVkZ2VyLnYxLlByb3ZlVHdpbnNSZXNwb25zZRJaCg1HZXRSZWFkSGVpZ2h0EiMudHdpbmxlZGdlci52MS5HZXRSZWFkSGVpZ2h0UmVxdWVzdBokLnR3aW5sZWRnZXIudjEuR2V0UmVhZEhlaWdodFJlc3BvbnNlQkJCEkxlZGdlclNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw", [file_twinledger_v1_block, file_twinledger_v1_twin_service]);
 
 /**
  * The status of a transaction.
@@ -727,6 +727,83 @@ export const CheckPathsResponseSchema: GenMessage<CheckPathsResponse> = /*@__PUR
   messageDesc(file_twinledger_v1_ledger_service, 24);
 
 /**
+ * Asks whether names are private somewhere.
+ *
+ * @generated from message twinledger.v1.FindPrivateNamesRequest
+ */
+export type FindPrivateNamesRequest = Message<"twinledger.v1.FindPrivateNamesRequest"> & {
+  /**
+   * Names of series, and paths of properties without their section. At most 2,000.
+   *
+   * @generated from field: repeated string names = 1;
+   */
+  names: string[];
+};
+
+/**
+ * Describes the message twinledger.v1.FindPrivateNamesRequest.
+ * Use `create(FindPrivateNamesRequestSchema)` to create a new message.
+ */
+export const FindPrivateNamesRequestSchema: GenMessage<FindPrivateNamesRequest> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 25);
+
+/**
+ * A name that lies at, above or below a private one.
+ *
+ * @generated from message twinledger.v1.PrivateName
+ */
+export type PrivateName = Message<"twinledger.v1.PrivateName"> & {
+  /**
+   * As in the request.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * One twin on which it is private; empty if the caller may not see that twin.
+   *
+   * @generated from field: string twin_id = 2;
+   */
+  twinId: string;
+};
+
+/**
+ * Describes the message twinledger.v1.PrivateName.
+ * Use `create(PrivateNameSchema)` to create a new message.
+ */
+export const PrivateNameSchema: GenMessage<PrivateName> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 26);
+
+/**
+ * The names that are private.
+ *
+ * @generated from message twinledger.v1.FindPrivateNamesResponse
+ */
+export type FindPrivateNamesResponse = Message<"twinledger.v1.FindPrivateNamesResponse"> & {
+  /**
+   * In the order of the request.
+   *
+   * @generated from field: repeated twinledger.v1.PrivateName names = 1;
+   */
+  names: PrivateName[];
+
+  /**
+   * Whether the member has a private model, or has or had any private value, file or series.
+   *
+   * @generated from field: bool has_private_data = 2;
+   */
+  hasPrivateData: boolean;
+};
+
+/**
+ * Describes the message twinledger.v1.FindPrivateNamesResponse.
+ * Use `create(FindPrivateNamesResponseSchema)` to create a new message.
+ */
+export const FindPrivateNamesResponseSchema: GenMessage<FindPrivateNamesResponse> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_ledger_service, 27);
+
+/**
  * Asks from which height a read is linearizable.
  *
  * @generated from message twinledger.v1.GetReadHeightRequest
@@ -739,7 +816,7 @@ export type GetReadHeightRequest = Message<"twinledger.v1.GetReadHeightRequest">
  * Use `create(GetReadHeightRequestSchema)` to create a new message.
  */
 export const GetReadHeightRequestSchema: GenMessage<GetReadHeightRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 25);
+  messageDesc(file_twinledger_v1_ledger_service, 28);
 
 /**
  * A height that a majority of the nodes confirmed.
@@ -760,7 +837,7 @@ export type GetReadHeightResponse = Message<"twinledger.v1.GetReadHeightResponse
  * Use `create(GetReadHeightResponseSchema)` to create a new message.
  */
 export const GetReadHeightResponseSchema: GenMessage<GetReadHeightResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 26);
+  messageDesc(file_twinledger_v1_ledger_service, 29);
 
 /**
  * The newest certified head.
@@ -775,7 +852,7 @@ export type HeadClaim = Message<"twinledger.v1.HeadClaim"> & {
  * Use `create(HeadClaimSchema)` to create a new message.
  */
 export const HeadClaimSchema: GenMessage<HeadClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 27);
+  messageDesc(file_twinledger_v1_ledger_service, 30);
 
 /**
  * A whole twin.
@@ -810,7 +887,7 @@ export type TwinClaim = Message<"twinledger.v1.TwinClaim"> & {
  * Use `create(TwinClaimSchema)` to create a new message.
  */
 export const TwinClaimSchema: GenMessage<TwinClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 28);
+  messageDesc(file_twinledger_v1_ledger_service, 31);
 
 /**
  * One property or relationship of a twin, or that there is none.
@@ -845,7 +922,7 @@ export type PropertyClaim = Message<"twinledger.v1.PropertyClaim"> & {
  * Use `create(PropertyClaimSchema)` to create a new message.
  */
 export const PropertyClaimSchema: GenMessage<PropertyClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 29);
+  messageDesc(file_twinledger_v1_ledger_service, 32);
 
 /**
  * That there is no such twin.
@@ -873,7 +950,7 @@ export type AbsentClaim = Message<"twinledger.v1.AbsentClaim"> & {
  * Use `create(AbsentClaimSchema)` to create a new message.
  */
 export const AbsentClaimSchema: GenMessage<AbsentClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 30);
+  messageDesc(file_twinledger_v1_ledger_service, 33);
 
 /**
  * A whole twin with every update that it ever had.
@@ -901,7 +978,7 @@ export type HistoryClaim = Message<"twinledger.v1.HistoryClaim"> & {
  * Use `create(HistoryClaimSchema)` to create a new message.
  */
 export const HistoryClaimSchema: GenMessage<HistoryClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 31);
+  messageDesc(file_twinledger_v1_ledger_service, 34);
 
 /**
  * That a twin had no update after one block until another.
@@ -936,7 +1013,7 @@ export type SilenceClaim = Message<"twinledger.v1.SilenceClaim"> & {
  * Use `create(SilenceClaimSchema)` to create a new message.
  */
 export const SilenceClaimSchema: GenMessage<SilenceClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 32);
+  messageDesc(file_twinledger_v1_ledger_service, 35);
 
 /**
  * The outcome of a transaction.
@@ -957,7 +1034,7 @@ export type TransactionClaim = Message<"twinledger.v1.TransactionClaim"> & {
  * Use `create(TransactionClaimSchema)` to create a new message.
  */
 export const TransactionClaimSchema: GenMessage<TransactionClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 33);
+  messageDesc(file_twinledger_v1_ledger_service, 36);
 
 /**
  * A whole block.
@@ -978,7 +1055,7 @@ export type BlockClaim = Message<"twinledger.v1.BlockClaim"> & {
  * Use `create(BlockClaimSchema)` to create a new message.
  */
 export const BlockClaimSchema: GenMessage<BlockClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 34);
+  messageDesc(file_twinledger_v1_ledger_service, 37);
 
 /**
  * The values of state keys, or their absence.
@@ -1013,7 +1090,7 @@ export type StateClaim = Message<"twinledger.v1.StateClaim"> & {
  * Use `create(StateClaimSchema)` to create a new message.
  */
 export const StateClaimSchema: GenMessage<StateClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 35);
+  messageDesc(file_twinledger_v1_ledger_service, 38);
 
 /**
  * Records of twins, and some of their properties and relationships.
@@ -1041,7 +1118,7 @@ export type PartsClaim = Message<"twinledger.v1.PartsClaim"> & {
  * Use `create(PartsClaimSchema)` to create a new message.
  */
 export const PartsClaimSchema: GenMessage<PartsClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 36);
+  messageDesc(file_twinledger_v1_ledger_service, 39);
 
 /**
  * A part of a twin.
@@ -1069,7 +1146,7 @@ export type TwinPart = Message<"twinledger.v1.TwinPart"> & {
  * Use `create(TwinPartSchema)` to create a new message.
  */
 export const TwinPartSchema: GenMessage<TwinPart> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 37);
+  messageDesc(file_twinledger_v1_ledger_service, 40);
 
 /**
  * The transactions of a twin's updates, versions ascending without a gap, as many as fit.
@@ -1104,7 +1181,7 @@ export type UpdatesClaim = Message<"twinledger.v1.UpdatesClaim"> & {
  * Use `create(UpdatesClaimSchema)` to create a new message.
  */
 export const UpdatesClaimSchema: GenMessage<UpdatesClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 38);
+  messageDesc(file_twinledger_v1_ledger_service, 41);
 
 /**
  * Some transactions of one block; without any, the block's header alone.
@@ -1132,7 +1209,7 @@ export type BlockTransactionsClaim = Message<"twinledger.v1.BlockTransactionsCla
  * Use `create(BlockTransactionsClaimSchema)` to create a new message.
  */
 export const BlockTransactionsClaimSchema: GenMessage<BlockTransactionsClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 39);
+  messageDesc(file_twinledger_v1_ledger_service, 42);
 
 /**
  * The samples or totals of a private series over whole hours. Ask the node of a reader's member.
@@ -1202,7 +1279,7 @@ export type SeriesClaim = Message<"twinledger.v1.SeriesClaim"> & {
  * Use `create(SeriesClaimSchema)` to create a new message.
  */
 export const SeriesClaimSchema: GenMessage<SeriesClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 40);
+  messageDesc(file_twinledger_v1_ledger_service, 43);
 
 /**
  * Asks for as much of a private series' period as a node reads in about a second. The answer is a
@@ -1240,7 +1317,7 @@ export type SeriesPage = Message<"twinledger.v1.SeriesPage"> & {
  * Use `create(SeriesPageSchema)` to create a new message.
  */
 export const SeriesPageSchema: GenMessage<SeriesPage> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 41);
+  messageDesc(file_twinledger_v1_ledger_service, 44);
 
 /**
  * That a seal of a day is false in one private series. Ask the node of a member that disputes it.
@@ -1282,7 +1359,7 @@ export type FalseSealClaim = Message<"twinledger.v1.FalseSealClaim"> & {
  * Use `create(FalseSealClaimSchema)` to create a new message.
  */
 export const FalseSealClaimSchema: GenMessage<FalseSealClaim> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 42);
+  messageDesc(file_twinledger_v1_ledger_service, 45);
 
 /**
  * Asks for a proof.
@@ -1459,7 +1536,7 @@ export type ProveRequest = Message<"twinledger.v1.ProveRequest"> & {
  * Use `create(ProveRequestSchema)` to create a new message.
  */
 export const ProveRequestSchema: GenMessage<ProveRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 43);
+  messageDesc(file_twinledger_v1_ledger_service, 46);
 
 /**
  * A proof.
@@ -1503,7 +1580,7 @@ export type ProveResponse = Message<"twinledger.v1.ProveResponse"> & {
  * Use `create(ProveResponseSchema)` to create a new message.
  */
 export const ProveResponseSchema: GenMessage<ProveResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 44);
+  messageDesc(file_twinledger_v1_ledger_service, 47);
 
 /**
  * Asks for the claims of several twins.
@@ -1531,7 +1608,7 @@ export type ProveTwinsRequest = Message<"twinledger.v1.ProveTwinsRequest"> & {
  * Use `create(ProveTwinsRequestSchema)` to create a new message.
  */
 export const ProveTwinsRequestSchema: GenMessage<ProveTwinsRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 45);
+  messageDesc(file_twinledger_v1_ledger_service, 48);
 
 /**
  * The claims of several twins.
@@ -1552,7 +1629,7 @@ export type ProveTwinsResponse = Message<"twinledger.v1.ProveTwinsResponse"> & {
  * Use `create(ProveTwinsResponseSchema)` to create a new message.
  */
 export const ProveTwinsResponseSchema: GenMessage<ProveTwinsResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_ledger_service, 46);
+  messageDesc(file_twinledger_v1_ledger_service, 49);
 
 /**
  * How long a submission waits.
@@ -1762,6 +1839,17 @@ export const LedgerService: GenService<{
     methodKind: "unary";
     input: typeof CheckPathsRequestSchema;
     output: typeof CheckPathsResponseSchema;
+  },
+  /**
+   * Says which names the caller's member has or had in private on any twin, after all acknowledged
+   * writes. Ask before you create a twin for values whose id may be mistyped.
+   *
+   * @generated from rpc twinledger.v1.LedgerService.FindPrivateNames
+   */
+  findPrivateNames: {
+    methodKind: "unary";
+    input: typeof FindPrivateNamesRequestSchema;
+    output: typeof FindPrivateNamesResponseSchema;
   },
   /**
    * Returns the status of a transaction.
