@@ -168,10 +168,18 @@ def test_the_tour_works_while_the_writers_own_node_is_down(tmp_path: Path) -> No
 def test_the_front_page_works_if_the_killed_node_is_the_writers_own(tmp_path: Path) -> None:
     (tmp_path / ".venv").symlink_to(PROGRAMS.parent)
     launching, printed = blocks_of(FRONT_PAGE, "launch-a-cluster")
+    submitting, answered = blocks_of(FRONT_PAGE, "submit-with-a-grpc-client")
     assert "kill leader" in launching.text
+    if not shutil.which("grpcurl"):
+        pytest.skip("grpcurl is not installed; conda-forge has it")
     with terminal_in(tmp_path, installed=False) as terminal:
         text = launching.text.replace("kill leader", "kill utility-1")
         terminal.type([replace(launching, text=text), printed])
+        terminal.type([Block(COMMANDS, "twinledger devnet kill utility-1")])
+        # With bare gRPC the writer chooses the node.
+        text = submitting.text.replace("--node utility-1", "--node maintenance-1")
+        terminal.type([replace(submitting, text=text), answered])
+        terminal.type(blocks_of(FRONT_PAGE, "join-as-a-member"))
 
 
 @pytest.mark.full
