@@ -8,6 +8,7 @@ from tests.support.cli.commands import invoke
 from twinledger import testing
 from twinledger.client import LedgerError, Role
 from twinledger.client import operations as op
+from twinledger.node.services import private_names
 
 _NOT_ASKED_FOR = r"does not exist.*may be mistyped.*--create-missing"
 _TIME = "2025-03-01T08:00:00Z"
@@ -142,6 +143,14 @@ def test_a_reader_has_the_names_that_another_member_shares_with_it(table):
             assert f"{name} is private on bed" in str(plan)
             plan_without_rights = ledger.client("lab/operator").imports.plan(file, id="Tag")
             assert f"{name} is private on a twin" in str(plan_without_rights)
+
+
+def test_too_many_private_values_to_compare_with_need_public(site, table, monkeypatch):
+    monkeypatch.setattr(private_names, "_RECORDS_MAX", 1)
+    imports, file = site.client("writer/admin").imports, table("Tag,town", "vat-3,Ulm")
+    with pytest.raises(LedgerError, match=r"at most 1 private values.*--public"):
+        imports.plan(file, id="Tag")
+    assert imports.plan(file, id="Tag", public=True).new.twins == 1
 
 
 def test_a_register_creates_twins_with_other_names(site, table):

@@ -11,6 +11,7 @@ from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import Final
 
+from tests.support.nodes.devnets import trusting_all
 from twinledger.client import Ledger, LedgerError, NodeStatus, connect, proofs
 from twinledger.client import operations as op
 from twinledger.client.operations import put_rule, rule
@@ -173,7 +174,7 @@ def _client(up: Layout, node: NodeEntry | None = None) -> AbstractAsyncContextMa
     """Returns a client without saved state, restricted to `node` if one is given."""
     return connect(
         [node.client_address] if node else [],
-        profile=up.profile,
+        profile=trusting_all(up.profile) if node else up.profile,
         identity=up.identity(),
         timeout_seconds=WITHIN_S,
         discover=node is None,

@@ -71,5 +71,8 @@ def _series(state: ChainReader, member: str) -> Iterator[tuple[str, str]]:
 def _bounded[Record](records: Iterator[Record]) -> Iterator[Record]:
     yield from islice(records, _RECORDS_MAX)
     if next(records, None) is not None:
-        detail = f"a node compares a name with at most {_RECORDS_MAX:,} private values or twins"
-        raise LedgerError(Code.TOO_LARGE, detail, next_step=f"Check each id. {HOW_TO_PUBLISH}.")
+        detail = (
+            f"a node compares a new twin's names with at most {_RECORDS_MAX:,} private values or"
+            f" twins, so check each id yourself. {HOW_TO_PUBLISH}"
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail)
