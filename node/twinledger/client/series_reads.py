@@ -52,7 +52,7 @@ class SeriesReader:
 
     Attributes:
         must_exist: Whether an unknown series is an error, and not empty.
-        must_be_whole: Whether a missing segment is an error, and not a gap.
+        must_be_whole: Whether totals that lack samples, and lists that lack a segment, are errors.
     """
 
     session: Session

@@ -307,7 +307,8 @@ class TwinSeries:
         """Returns the totals of a series from one full hour of UTC until before another.
 
         They are proven, and so is that no period is missing. They outlive the samples' blocks.
-        `partial` is as in `samples`.
+        If some samples of the range are missing, erased, expired or for other readers, only
+        `partial` returns the totals of the rest, with `Totals.gaps`.
 
         Raises:
             LedgerError: as `samples`, but never PRUNED; BAD_REQUEST for other bounds.
@@ -348,7 +349,7 @@ class TwinSeries:
             end: The end, which is excluded.
             every: Such as `6h`, `1d`, `1w` (from Monday), `1mo` or `1y`.
             tz: Such as `Europe/Berlin`, `UTC` or `+02:00`.
-            partial: As in `samples`.
+            partial: As in `totals`.
 
         Raises:
             LedgerError: as `totals`. BAD_REQUEST comes before the first period, also in a zone

@@ -1031,7 +1031,7 @@ var catalogue = []catalogueEntry{
 	{ErrTwinNotYetCreated, "The twin did not exist yet", "Ask for a later height or time.", false},
 	{ErrHistoryIncomplete, "The twin cannot be rebuilt from its history", "Ask by block time for a height that the node keeps. If an update is withheld, ask as an admin or auditor, or take the node's word with --unverified. If a block is missing, ask a node that has all blocks.", false},
 	{ErrSeriesNotFound, "No series has that name", "Check the name. A series exists once it has had a sample, or if its twin's model has it.", false},
-	{ErrAnswerIncomplete, "The answer would lack samples", "Ask again when they are there, or ask for another period. To get the rest as it is, add --partial (partial=True in Python, partial=true in REST).", false},
+	{ErrAnswerIncomplete, "The answer would lack samples", "Ask for another period, or ask again later if they may still arrive. To get the rest as it is, add --partial (partial=True in Python, partial=true in REST).", false},
 	{ErrTileNotFound, "The ledger's public log has no file at that path", "Fetch its file `checkpoint` first: it says how large the log is, and so which files exist.", false},
 	{ErrServiceNotFound, "This node has no service of that name", "Ask with an empty name for the health of the whole node.", false},
 	{ErrProofInvalid, "The proof does not prove what it claims", "Do not rely on it; ask another node for this proof.", false},

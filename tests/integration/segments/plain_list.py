@@ -99,13 +99,17 @@ class History:
             return
         start_us = self.periods[0].from_us // HOUR_US * HOUR_US
         samples = twins.samples(self.twin, "flow")
-        totals = twins.totals(self.twin, "flow", start_us, start_us + 2 * DAY_US)
+        query = self.twin, "flow", start_us, start_us + 2 * DAY_US
+        lacks = any(member not in each.readers for each in self.periods)
+        if lacks:
+            with pytest.raises(LedgerError, match="ANSWER_INCOMPLETE"):
+                twins.totals(*query)
+        totals = twins.totals(*query, partial=lacks)
         latest = twins.get(self.twin).latest.get("flow")
         assert sorted(zip(samples.times_us, samples.values, strict=True)) == expected
         values = [value for _, value in expected]
         figures = len(values), sum(values), max(values, default=None)
         assert (totals.count, totals.sum or 0, totals.max) == figures
-        lacks = any(member not in each.readers for each in self.periods)
         assert bool(samples.gaps) == bool(totals.gaps) == lacks
         if expected and not lacks:
             assert (expected[-1][0], latest) in expected

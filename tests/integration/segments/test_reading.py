@@ -3,7 +3,8 @@
 import json
 from contextlib import closing
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
+from functools import partial
 from hashlib import sha256
 from itertools import islice
 from unittest.mock import Mock
@@ -39,6 +40,7 @@ from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.segments.files import pack
 from twinledger.segments.leaves import Leaf
 from twinledger.testing import TestLedger
+from twinledger.twins.series.totals import hour_text
 
 
 @pytest.fixture(scope="module")
@@ -137,13 +139,31 @@ def test_readers_get_the_public_past_too_and_others_never_take_it_for_all(ward, 
         ward.client.twins.correct(twin, "heat", ward.at, 37, reason="slip")
     ward.client.twins.correct(twin, "heat", ward.at, 37, reason="slip", public=True)
     assert reader.twins.samples(twin, "heat").values == [37, 39]
+    query = twin, "heat", *ward.period
+    for read in (others.totals, others.hourly_totals, partial(others.calendar_totals, tz="UTC")):
+        with refused("ANSWER_INCOMPLETE.*dated from .* for other readers.*partial=True"):
+            next(read(*query))
     with with_gaps():
-        totals = others.totals(twin, "heat", *ward.period)
+        assert others.samples(*query).values == [37]
+    totals = others.totals(*query, partial=True)
     assert (totals.sum, causes(totals.gaps)) == (37, {("private", "", "")})
     assert (others.get(twin).latest, others.get(twin).series) == ({}, ())
     for read in (others.samples, others.totals, others.hourly_totals, others.corrections):
         with refused("SERIES_IS_PRIVATE"):
             next(read(*ward.pulse, *ward.period))
+
+
+def test_totals_over_an_erasure_must_be_asked_for_as_partial(ward, reader):
+    twin, now = ward.twins[0], datetime.now(UTC)
+    ward.add((1, 60))
+    ward.client.submit(operations.erase_series(twin, ["pulse"]))
+    ward.client.submit(operations.bind_series(twin, ["pulse"], READERS))
+    ward.client.twins.record(twin, {"pulse": [(now + timedelta(minutes=5), 70)]})
+    query = *ward.pulse, ward.at, ward.at + 400 * DAY_US
+    with refused("ANSWER_INCOMPLETE.*were erased.*--partial"):
+        reader.twins.totals(*query)
+    totals = reader.twins.totals(*query, partial=True)
+    assert (totals.sum, causes(totals.gaps)) == (70, {("erased", "", "")})
 
 
 def test_the_access_rules_apply_to_a_reader(ward, ledger):
@@ -481,6 +501,21 @@ def test_commands_show_the_value_to_a_reader_and_a_mark_to_others(ward, ledger):
     assert "(private)" in typed("port", "get")
     update = typed("insurer", "watch", "--json", "--limit", 1, "--after", ward.start)
     assert json.loads(update)["private"]
+
+
+def test_the_command_totals_names_a_gap_in_its_refusal_and_in_a_partial_answer(ward, ledger):
+    twin, (start, end) = ward.twins[0], map(hour_text, ward.period)
+    ward.client.twins.record(twin, {"heat": [(ward.at, 36.5)]}, public=True)
+    ward.client.submit(operations.bind_series(twin, ["heat"], READERS))
+    ward.client.twins.record(twin, {"heat": [(ward.at + 1, 39)]})
+    words = "twin", "totals", twin, "heat", "--from", start, "--to", end
+    words += "--profile", ledger.profile_file("port")
+    refusal = User().attempt(*words)
+    assert (refusal.stdout, "--partial" in refusal.stderr) == ("", True)
+    answer = User().attempt(*words, "--partial")
+    assert ("36.5" in answer.stdout, answer.stderr) == (True, "")
+    for text in (refusal.stderr, answer.stdout):
+        assert "for other readers" in " ".join(text.split())
 
 
 def test_an_expired_day_is_refused_or_a_gap(ledger, reader):

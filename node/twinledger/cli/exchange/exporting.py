@@ -7,6 +7,7 @@ import click
 
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.options import partial_option
 from twinledger.cli.shell.output import (
     print_json,
     print_notes,
@@ -52,21 +53,19 @@ twinledger export events.json --format epcis
     help="Write the private values, files and samples that you may read, in clear; or leave them"
     " out. If there are any, you must choose.",
 )
-@click.option(
-    "--partial", is_flag=True, help="Go on although no holder sends a segment of a private series."
-)
+@partial_option
 @click.option("--history", is_flag=True, help="Add who changed what and when, to an archive.")
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
 @connection_options
 @deleted_on_termination()
-def export(path: Path, connection: Connection, **choices: Any) -> None:
+def export(path: Path, connection: Connection, *, is_partial: bool, **choices: Any) -> None:
     """Writes models, twins, samples and rights to a file, as far as you may read them.
 
     Everything is read at one certified height, while others may keep writing. An archive (.zip) can
     be imported into another ledger, and .ndjson into Azure Digital Twins. The command lists what it
     leaves out, such as rules.
     """
-    choices["format"] = choices["format"] or ""
+    choices |= {"format": choices["format"] or "", "partial": is_partial}
     with progress_bar() as progress:
         result = connection.run(lambda ledger: ledger.export(path, progress=progress, **choices))
     if wants_json():

@@ -63,6 +63,12 @@ DIRECTORY = click.Path(file_okay=False, path_type=Path)
 
 
 full_option = click.option("--full", is_flag=True, help="Do not shorten long values.")
+partial_option = click.option(
+    "--partial",
+    "is_partial",
+    is_flag=True,
+    help="Go on although some samples of a private series are left out, and say which.",
+)
 expected_version_option = rare_option(
     "--expected-version",
     type=click.IntRange(min=0),

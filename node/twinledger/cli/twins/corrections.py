@@ -15,6 +15,7 @@ from twinledger.cli.shell.connection import Connection, connection_options, writ
 from twinledger.cli.shell.consent import consent_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.options import partial_option
 from twinledger.cli.shell.output import (
     print_json,
     print_sentence,
@@ -28,7 +29,6 @@ from twinledger.cli.shell.sample_files import read_source
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.model_values import Fitter
 from twinledger.cli.twins.sample_types import fitted_file
-from twinledger.cli.twins.totals import partial_option
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
 from twinledger.client.internal.reading import possible_notices, without_notices

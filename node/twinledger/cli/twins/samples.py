@@ -18,7 +18,7 @@ from twinledger.cli.shell.connection import Connection, connection_options, writ
 from twinledger.cli.shell.consent import consent_options, rules_consent_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import rare_option
+from twinledger.cli.shell.options import partial_option, rare_option
 from twinledger.cli.shell.output import (
     print_answer,
     print_json,
@@ -34,7 +34,7 @@ from twinledger.cli.twins.file_comparison import compared, conflict_error, recor
 from twinledger.cli.twins.model_values import Fitter
 from twinledger.cli.twins.private_recording import Readership, private_write, readership
 from twinledger.cli.twins.sample_types import check_readable, fitted_file, with_recorded_words
-from twinledger.cli.twins.totals import explain_emptiness, partial_option
+from twinledger.cli.twins.totals import explain_emptiness
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
     Corrected,

@@ -3,7 +3,6 @@
 from datetime import UTC, tzinfo
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 import click
 
@@ -11,7 +10,7 @@ from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.options import FILE, partial_option
 from twinledger.cli.shell.output import (
     print_fields,
     print_json,
@@ -26,15 +25,9 @@ from twinledger.inputs.steps import check_hours, hour_bound
 from twinledger.inputs.zones import local_text, zone_name, zone_named
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_path
+from twinledger.proofs.series.gaps import ABSENCES, merged
 from twinledger.proofs.wording.phrases import rounded
 from twinledger.twins.series.totals import hour_text
-
-partial_option: Final = click.option(
-    "--partial",
-    "is_partial",
-    is_flag=True,
-    help="Answer although no holder sends a segment of a private series.",
-)
 
 
 def _zone_of(_ctx: click.Context, _parameter: click.Parameter, name: str | None) -> tzinfo | None:
@@ -156,6 +149,8 @@ def totals(
         else:
             fields = zip(("from", "to", *labels), (*bounds[0], *figures[0]), strict=True)
             print_fields([("twin", twin_id), ("series", series), *fields])
+        for gap in merged(gap for row in rows for gap in row.gaps if gap.kind in ABSENCES):
+            print_sentence(gap.sentence)
 
 
 def _figures(rows: list[Totals]) -> tuple[list[str], list[list[object]]]:

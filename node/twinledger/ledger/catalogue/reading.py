@@ -56,8 +56,8 @@ READING: dict[Code, Entry] = {
     ),
     Code.ANSWER_INCOMPLETE: Entry(
         "The answer would lack samples",
-        "Ask again when they are there, or ask for another period. To get the rest as it is, add"
-        " --partial (partial=True in Python, partial=true in REST).",
+        "Ask for another period, or ask again later if they may still arrive. To get the rest as it"
+        " is, add --partial (partial=True in Python, partial=true in REST).",
         STATE,
     ),
     Code.TILE_NOT_FOUND: Entry(

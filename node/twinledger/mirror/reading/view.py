@@ -63,7 +63,8 @@ class View:
         history_from: The first height from which no block's body is missing.
         brief: Whether large values are left out. A page about many twins wants that, or one twin
             could make it slow for everybody.
-        must_be_whole: Whether a missing segment or block is an error, and not a gap or a warning.
+        must_be_whole: Whether it is an error if a figure lacks samples, or a list lacks a segment
+            or a block. Otherwise that is a gap or a warning.
         has_private_series: Whether the ledger has any.
         lake_access: Without it, the reader gets no private sample.
         moved_before_us: Samples before this time may have moved to the lake; see `old_samples`.

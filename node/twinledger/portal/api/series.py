@@ -61,7 +61,7 @@ from twinledger.portal.api.exporting import Format, ListOptions, whole_answer
 from twinledger.portal.api.responses import ProofOptions, describe
 from twinledger.portal.api.tables import OWN_NAME, Column, Kind, fields, time_columns
 from twinledger.proofs.checking.totals import totals_in
-from twinledger.proofs.series.gaps import refuse_missing
+from twinledger.proofs.series.gaps import refuse_figures
 from twinledger.twins.series.range_totals import check_range, combined
 
 router: Final = APIRouter(tags=["Series"])
@@ -121,8 +121,9 @@ _Partial = Annotated[
     bool,
     Query(
         alias="partial",
-        description="Answer although a segment of a private series has not arrived, or the mirror"
-        " lacks blocks of the period. `gaps` and `warnings` then say what is missing.",
+        description="Answer although a segment of a private series has not arrived, the mirror"
+        " lacks blocks of the period, or a figure lacks samples that are erased, expired or for"
+        " other readers. `gaps` and `warnings` then say what is left out.",
     ),
 ]
 
@@ -386,7 +387,7 @@ async def get_totals(
     proof = await proving.prove_totals(asker.mirror, asker.identity, *query, hourly=hourly)
     result = await asker.ask(_proven_totals, twin, series, proof, hourly=hourly)
     if proof.series is not None and not is_partial:
-        refuse_missing(proof.series.gaps, f"{series} of {twin}")
+        refuse_figures(proof.series.gaps, f"{series} of {twin}")
     return await options.proven(result, f"{twin}-{series}-totals", proof)
 
 

@@ -38,6 +38,8 @@ class GapKind(StrEnum):
 
 DOUBTS: Final = (GapKind.MISSING, GapKind.REFUSED, GapKind.DISPUTED, GapKind.UNCONFIRMED)
 """The kinds that come from a fault, and not from the terms of a series."""
+ABSENCES: Final = (GapKind.PRIVATE, GapKind.ERASED, GapKind.EXPIRED, GapKind.MISSING)
+"""The kinds in which samples that count are left out, so that a figure over them may be wrong."""
 NEEDS_EXTRA: Final = (
     "this mirror keeps no private samples until its operator installs the extra `mirror`"
 )
@@ -84,12 +86,17 @@ class Gap:
         return record_to_json(self, sentence=self.sentence)
 
 
-def refuse_missing(gaps: Iterable[Gap], subject: str) -> None:
-    """Raises ANSWER_INCOMPLETE if an answer about a `subject` lacks a segment."""
+def refuse_figures(gaps: Iterable[Gap], subject: str) -> None:
+    """Raises ANSWER_INCOMPLETE if a figure about a `subject` would lack samples."""
     for gap in gaps:
-        if gap.kind is GapKind.MISSING:
+        if gap.kind in ABSENCES:
             sentence = replace(gap, is_makers_word=False).sentence.removesuffix(".")
             raise LedgerError(Code.ANSWER_INCOMPLETE, f"{subject}: {sentence}")
+
+
+def refuse_missing(gaps: Iterable[Gap], subject: str) -> None:
+    """Does the same for a list, which is whole if it has all that the reader can ever get."""
+    refuse_figures((gap for gap in gaps if gap.kind is GapKind.MISSING), subject)
 
 
 def omission_gap(omission: Omission, day: int, hours: int) -> Gap:

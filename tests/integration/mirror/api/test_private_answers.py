@@ -64,9 +64,9 @@ def test_answers_have_the_described_fields_and_only_a_reader_s_have_values(rig: 
         ("get_twin", "/twins/ann"),
         ("list_twins", "/twins?sort=pulse"),
         ("list_samples", "/twins/ann/samples/pulse"),
-        ("list_samples", "/twins/ann/samples/pulse?every=1h"),
-        ("get_totals", "/twins/ann/totals/pulse?from=2025-01-01T00:00Z&to=2025-01-02T00:00Z"),
-        ("rank_twins", "/ranking/pulse"),
+        ("list_samples", "/twins/ann/samples/pulse?every=1h&partial=true"),
+        ("get_totals", "/twins/ann/totals/pulse?from=2025-01-01&to=2025-01-02&tz=UTC&partial=1"),
+        ("rank_twins", "/ranking/pulse?partial=true"),
     ):
         schema = routes[name]["responses"]["200"]["content"]["application/json"]["schema"]
         for who in ("nurse", "porter"):
@@ -77,6 +77,22 @@ def test_answers_have_the_described_fields_and_only_a_reader_s_have_values(rig: 
     assert rig.refusal("/twins/ann/values/pulse", "porter")[1] == "SERIES_IS_PRIVATE"
     export = rig.request("/twins?columns=pulse&format=csv", "porter")
     assert "not considered: ann" in export.headers["Twinledger-Warnings"]
+
+
+def test_figures_that_lack_other_readers_samples_must_be_asked_for_as_partial(rig: Rig):
+    for path, more in (
+        ("/twins/ann/samples/pulse", {"every": "1h"}),
+        ("/twins/ann/samples/pulse", {"every": "1h", "format": "csv"}),
+        ("/twins/ann/totals/pulse", {}),
+        ("/ranking/pulse", {}),
+    ):
+        refusal = rig.request(path, "porter", params=DAY | more).text
+        assert "for other readers" in refusal
+        assert "ANSWER_INCOMPLETE" in refusal
+        assert "partial=true" in refusal
+        assert "60.5" in rig.request(path, "porter", params=DAY | more | {"partial": "true"}).text
+    samples = rig.get("/twins/ann/samples/pulse", "porter")
+    assert (samples["items"][0]["value"], samples["gaps"][0]["kind"]) == (60.5, "private")
 
 
 def test_aas_marks_it_and_gives_only_a_reader_its_value(rig: Rig):

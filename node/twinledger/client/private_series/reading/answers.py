@@ -13,7 +13,7 @@ from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.samples import Samples
 from twinledger.inputs.findings import findings
 from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.series.gaps import Gap, merged, refuse_missing
+from twinledger.proofs.series.gaps import ABSENCES, Gap, merged, refuse_figures, refuse_missing
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.series.corrections import Correction
 from twinledger.twins.series.range_totals import Totals, combined
@@ -49,6 +49,7 @@ class PrivatePart:
 
     def __init__(self, pages: SeriesPages, *, must_be_whole: bool) -> None:
         self._pages, self._names = pages, (pages.twin_id, pages.record.name)
+        self._subject = f"{pages.record.name} of {pages.twin_id}"
         self._must_be_whole = must_be_whole
 
     async def add_samples(self, samples: Samples, times_us: range) -> None:
@@ -57,7 +58,7 @@ class PrivatePart:
             wanted = [each for each in page.samples if each.time_us in times_us]
             samples.times_us += [each.time_us for each in wanted]
             samples.values += [each.value for each in wanted]
-        samples.gaps = self._gaps(times_us, has_public=bool(samples))
+        samples.gaps = self._gaps_of_list(times_us, has_public=bool(samples))
 
     async def corrections(self, public: list[Correction], times_us: range) -> list[Correction]:
         """Returns all corrections of a range by hour, each with only its changes in the range."""
@@ -68,14 +69,15 @@ class PrivatePart:
                 for each in page.corrections
                 if (changes := tuple([it for it in each.changes if it.time_us in times_us]))
             ]
-        self._gaps(times_us, has_public=bool(public))
+        self._gaps_of_list(times_us, has_public=bool(public))
         return sorted(every, key=lambda each: hour_of(each.changes[0].time_us))
 
     async def totals(self, public: Totals) -> Totals:
         """Returns the totals of the same range as the public ones."""
         period = public.from_us, public.to_us
         parts = [page.totals async for page in self._pages.read(*period, "totals")]
-        return _sum(public, parts, self._gaps(range(*period), has_public=bool(public.count)))
+        gaps = self._gaps_of_figures(range(*period), has_public=bool(public.count))
+        return _sum(public, parts, gaps)
 
     async def by_hour(self, from_us: int, to_us: int) -> Callable[[Totals], Totals]:
         """Returns a function that does what `totals` does, for any part of a range."""
@@ -84,7 +86,7 @@ class PrivatePart:
         if self._pages.refusal:
             request = twin_requests.totals(*self._names, from_us, to_us)
             public = (await self._pages.calls.reads.totals(request, None))[0].count
-        gaps = self._gaps(range(from_us, to_us), has_public=bool(public))
+        gaps = self._gaps_of_figures(range(from_us, to_us), has_public=bool(public))
 
         def completed(row: Totals) -> Totals:
             period = row.from_us, row.to_us
@@ -93,11 +95,21 @@ class PrivatePart:
 
         return completed
 
+    def _gaps_of_list(self, times_us: range, *, has_public: bool) -> tuple[Gap, ...]:
+        gaps = self._gaps(times_us, has_public=has_public)
+        if self._must_be_whole:
+            refuse_missing(gaps, self._subject)
+        warn_of_gaps(*self._names, gaps)
+        return gaps
+
+    def _gaps_of_figures(self, times_us: range, *, has_public: bool) -> tuple[Gap, ...]:
+        gaps = self._gaps(times_us, has_public=has_public)
+        if self._must_be_whole:
+            refuse_figures(gaps, self._subject)
+        warn_of_gaps(*self._names, [gap for gap in gaps if gap.kind not in ABSENCES])
+        return gaps
+
     def _gaps(self, times_us: range, *, has_public: bool) -> tuple[Gap, ...]:
         if self._pages.refusal and not has_public:
             raise self._pages.refusal
-        gaps = _within(merged(self._pages.gaps), times_us.start, times_us.stop)
-        if self._must_be_whole:
-            refuse_missing(gaps, f"{self._pages.record.name} of {self._pages.twin_id}")
-        warn_of_gaps(*self._names, gaps)
-        return gaps
+        return _within(merged(self._pages.gaps), times_us.start, times_us.stop)

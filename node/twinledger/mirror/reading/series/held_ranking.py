@@ -78,6 +78,8 @@ def rank(
     if entries and (twin_id := figures.twin_with_others()):
         warnings += (samples.others_warning(twin_id, path, boolean=figures.boolean),)
     ranked, lacking = {each.twin_id for each in entries}, _gaps(figures, shares)
+    for gap, twin_ids in lacking.items():  # a member's figures are of all its twins
+        gaps.check_figures(view, [gap], twin_ids if holding.group_by else twin_ids & ranked)
     absentees = Absentees(
         *(view, path, held, period, holders, figures.boolean, ranked.intersection),
         *(figures.private, _without_figures(figures, ranked, lacking)),

@@ -184,6 +184,10 @@ def _answer(
     view, period, private = figures.view, figures.period, figures.private
     private.among(each.twin_id for each in order.entries).load_details(period)
     lacking = gaps.of_fleet(view, private.series.values(), period)
+    if view.must_be_whole and lacking:  # a twin without any figure is named as unranked instead
+        with_figures = figures.ranked_among(order.closing, sorted(set().union(*lacking.values())))
+        for gap, twin_ids in lacking.items():
+            gaps.check_figures(view, [gap], twin_ids & with_figures)
     warnings = order.warnings + gaps.fleet_warnings(lacking)
     warnings += gaps.extra_warnings(view) if private.series and not lacking else ()
     ranked = tuple(ranked_twin(view, period, each) for each in order.entries)

@@ -257,7 +257,8 @@ def chart(
     An `increase` takes every sample, so it is computed only when asked for.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, BAD_FILTER, UNIT_MISMATCH; BAD_REQUEST for too many buckets.
+        LedgerError: TWIN_NOT_FOUND, BAD_FILTER, UNIT_MISMATCH, ANSWER_INCOMPLETE; BAD_REQUEST for
+            too many buckets.
     """
     check_limit(points, BUCKETS_MAX, "points")
     twin, period = view.twin(twin_id), Period.of(from_us, to_us)
@@ -271,6 +272,7 @@ def chart(
     if key is None:
         return replace(empty, warnings=(*in_objects(view, twin, path),))
     empty = replace(empty, gaps=gaps_in(view, twin_id, key, period))
+    gaps.check_figures(view, empty.gaps, [twin_id])
     pruned = arrivals.missing_in(view, period, twin_id)
     empty = replace(empty, corrections=corrections.count_in(view, twin_id, key, period))
     result = _filled(

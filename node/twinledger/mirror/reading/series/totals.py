@@ -84,6 +84,7 @@ def of_series(
     if holding:
         return _of_holding(view, twin_id, series, period, holding, hourly, steps)
     lacking = samples.gaps_in(view, twin_id, SERIES_PREFIX + series, period)
+    gaps.check_figures(view, lacking, [twin_id])
     ranges = _ranges(period, steps) if steps else []
     parts = tuple(_parts(view, twin_id, series, period, hourly=hourly))
     buckets = tuple(combined([*_parts(view, twin_id, series, each)]) for each in ranges)
@@ -134,6 +135,7 @@ def _of_holding(
     lacking = [gap for it in shares if private for gap in gaps.of_series(view, private, it.period)]
     if private and shares and not any(each.count for each in parts):  # refuse if all is closed
         samples.gaps_in(view, twin_id, key, Period(parts[0].from_us, parts[-1].to_us))
+    gaps.check_figures(view, lacking, [twin_id])
     whole = whole_of(period, parts)
     texts += gaps.warnings(lacking) + warnings(view, twin_id, series, whole)
     texts += arrivals.missing_in(view, period, twin_id)

@@ -33,6 +33,7 @@ from twinledger.mirror.reading.sql.old_samples import (
     first_and_last,
 )
 from twinledger.mirror.reading.sql.periods import Numbers, Period, Source, pieces
+from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.sql.private.log import Log
 
 COUNTER_SAMPLES_MAX: Final = 2_000_000
@@ -207,7 +208,11 @@ def in_unit(bucket: Bucket, change: Conversion) -> Bucket:
 
 
 def reach_of(numbers: Numbers, twin_id: str, period: Period) -> Period:
-    """Returns the times of the numbers that bound the increase in a period."""
+    """Returns the times of the numbers that bound the increase in a period.
+
+    Raises:
+        LedgerError: ANSWER_INCOMPLETE if the reading from which it counts may lie in a gap.
+    """
     counted = Period.of(*(each + _lag_us(numbers) for each in period))
     rows, _ = numbers.logged(Need(twin_id, Period.of(None, counted.from_us), Take.LAST))
     time_us = rows.table.c.time_us
@@ -218,6 +223,9 @@ def reach_of(numbers: Numbers, twin_id: str, period: Period) -> Period:
         times_us = log.readings(period).times_us
         if index := bisect_left(times_us, counted.from_us):
             previous_us = max(previous_us or 0, times_us[index - 1])
+        if previous_us is not None and numbers.view.must_be_whole:
+            skipped = gaps.of_series(numbers.view, log.series, Period(previous_us, period.from_us))
+            gaps.check_figures(numbers.view, skipped, [twin_id])
     return Period(period.from_us if previous_us is None else previous_us, counted.to_us)
 
 

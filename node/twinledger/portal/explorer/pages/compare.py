@@ -355,7 +355,7 @@ def _footnote(visit: Visit, query: _Query, answer: Ranking, ranked: list[RankedT
             elements.text("Figures have proofs only for ")
             elements.link("whole hours of UTC", _in_whole_hours(visit, query))
             elements.text(". ")
-        elements.link("Download as CSV", _export(visit, query), download="")
+        elements.link("Download as CSV", _export(visit, query, answer), download="")
 
 
 def _in_whole_hours(visit: Visit, query: _Query) -> str:
@@ -364,7 +364,7 @@ def _in_whole_hours(visit: Visit, query: _Query) -> str:
     return visit.address(period=_CUSTOM, **bounds)
 
 
-def _export(visit: Visit, query: _Query) -> str:
+def _export(visit: Visit, query: _Query, answer: Ranking) -> str:
     options = {
         "from": words.time_parameter(query.from_us),
         "to": words.time_parameter(query.to_us),
@@ -374,6 +374,7 @@ def _export(visit: Visit, query: _Query) -> str:
         "counter_kind": query.counter_kind or "",
         "limit": str(_CANDIDATES),
         "all_columns": "true",
+        "partial": "true" if answer.gaps else "",  # the page has named them
         "format": "csv",
     }
     path = f"/api/v1/ranking/{query.quantity.key}"

@@ -625,7 +625,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   TWIN_NOT_YET_CREATED: {"sentence": "The twin did not exist yet", "nextStep": "Ask for a later height or time."},
   HISTORY_INCOMPLETE: {"sentence": "The twin cannot be rebuilt from its history", "nextStep": "Ask by block time for a height that the node keeps. If an update is withheld, ask as an admin or auditor, or take the node's word with --unverified. If a block is missing, ask a node that has all blocks."},
   SERIES_NOT_FOUND: {"sentence": "No series has that name", "nextStep": "Check the name. A series exists once it has had a sample, or if its twin's model has it."},
-  ANSWER_INCOMPLETE: {"sentence": "The answer would lack samples", "nextStep": "Ask again when they are there, or ask for another period. To get the rest as it is, add --partial (partial=True in Python, partial=true in REST)."},
+  ANSWER_INCOMPLETE: {"sentence": "The answer would lack samples", "nextStep": "Ask for another period, or ask again later if they may still arrive. To get the rest as it is, add --partial (partial=True in Python, partial=true in REST)."},
   TILE_NOT_FOUND: {"sentence": "The ledger's public log has no file at that path", "nextStep": "Fetch its file `checkpoint` first: it says how large the log is, and so which files exist."},
   SERVICE_NOT_FOUND: {"sentence": "This node has no service of that name", "nextStep": "Ask with an empty name for the health of the whole node."},
   PROOF_INVALID: {"sentence": "The proof does not prove what it claims", "nextStep": "Do not rely on it; ask another node for this proof."},

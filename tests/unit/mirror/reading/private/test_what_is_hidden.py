@@ -1,5 +1,7 @@
 """Whoever lacks a private series, or a part of one, is told so."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.support.execution.chain import key_proof, signer
@@ -14,7 +16,15 @@ from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.lake import snapshot
 from twinledger.mirror.reading import details, facets, twins
-from twinledger.mirror.reading.series import corrections, live, ranking, samples, totals
+from twinledger.mirror.reading.holding import Holding
+from twinledger.mirror.reading.series import (
+    corrections,
+    held_ranking,
+    live,
+    ranking,
+    samples,
+    totals,
+)
 from twinledger.mirror.reading.series.past_values import value_at
 from twinledger.mirror.trials.checking import check
 from twinledger.mirror.trials.replaying import try_rule
@@ -159,6 +169,74 @@ def test_expired_days_are_a_gap(site):
     assert kinds(site.ask(samples.chart, "vat", "level")) == ["expired"]
     with refused(Code.SERIES_ERASED):
         site.ask(totals.of_series, "vat", "level", T0, T0 + DAY_US)
+
+
+def whole(question):
+    """Returns the question as REST asks it without `partial`."""
+
+    def ask(view, *args, **kwargs):
+        return question(replace(view, must_be_whole=True), *args, **kwargs)
+
+    return ask
+
+
+def lose_first_reading(site, kind):
+    """Gives `vat` a reading that the maker lacks, and two later ones. Returns their first time."""
+    slot = site.bind("vat", OWN if kind == "private" else BOTH, keep_days=5 * (kind == "expired"))
+    site.files.record({slot: [(T0, 1.0)]})
+    if kind == "erased":
+        site.run(op.erase_series("vat", ["level"]))
+    if kind != "expired":
+        slot = site.bind("vat", BOTH, replaces=kind == "private")
+    later_us = T0 + 7 * DAY_US
+    site.run(op.create_twin("later"), time_us=later_us + HOUR_US)
+    site.files.record({slot: [(later_us, 20.0), (later_us + 1, 30.0)]})
+    site.kept.catch_up()
+    return later_us
+
+
+@pytest.mark.parametrize("kind", ["private", "erased", "expired"])
+def test_a_figure_over_a_gap_is_refused_and_a_list_is_not(site, kind):
+    later_us, vat = lose_first_reading(site, kind), where("id=vat")
+    owned = Holding.of(owned_by="utility")
+    for question, args, options in (
+        (samples.chart, ("vat", "level"), {}),
+        (totals.of_series, ("vat", "level"), {}),
+        (totals.of_series, ("vat", "level"), {"holding": owned}),
+        (held_ranking.rank, ("level", vat), {}),
+        (held_ranking.rank, ("level", vat, owned), {}),
+    ):
+        options.update(to_us=later_us + HOUR_US, by=OTHER)
+        with refused(Code.ANSWER_INCOMPLETE):
+            site.ask(whole(question), *args, from_us=T0, **options)
+        assert kinds(site.ask(question, *args, from_us=T0, **options)) == [kind]
+        assert not site.ask(whole(question), *args, from_us=later_us, **options).gaps
+    page = site.ask(whole(samples.page), "vat", "level", by=OTHER)
+    assert ([sample.value for sample in page.items], kinds(page)) == ([20, 30], [kind])
+
+
+def test_a_wholly_private_twin_is_unranked_but_fails_its_members_figures(site):
+    rank, asked = whole(held_ranking.rank), {"from_us": T0, "by": OTHER}
+    for holding in (Holding.of(), Holding.of(owned_by="utility")):
+        answer = site.ask(rank, "level", where(""), holding, **asked)
+        assert (answer.total, answer.unranked[0].twins) == (1, ("tank",))
+    with refused(Code.ANSWER_INCOMPLETE):
+        site.ask(rank, "level", where(""), Holding.of(group_by="owner"), **asked)
+
+
+def test_a_ranking_is_refused_for_a_gap_of_a_twin_beyond_its_limit(site):
+    with refused(Code.ANSWER_INCOMPLETE):
+        site.ask(whole(ranking.rank), "level", limit=1, by=OTHER)
+
+
+def test_an_increase_does_not_count_from_a_reading_before_a_gap(site):
+    site.record("vat", "level", [(T0 - DAY_US, 0.0)])
+    later_us = lose_first_reading(site, "private")
+    asked = {"increase": True, "by": OTHER}
+    with refused(Code.ANSWER_INCOMPLETE):
+        site.ask(whole(samples.chart), "vat", "level", from_us=later_us - 1, **asked)
+    chart = site.ask(whole(samples.chart), "vat", "level", from_us=later_us, **asked)
+    assert sum(bucket.increase for bucket in chart.buckets) == 10
 
 
 def test_every_answer_names_the_author_of_a_missing_segment(site):

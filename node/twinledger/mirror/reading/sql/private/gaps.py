@@ -2,7 +2,7 @@
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from typing import Final
@@ -20,6 +20,7 @@ from twinledger.proofs.series.gaps import (
     GapKind,
     merged,
     omission_gap,
+    refuse_figures,
     refuse_missing,
 )
 from twinledger.twins.private.bindings import SeriesBinding
@@ -61,6 +62,12 @@ def of_fleet(view: View, series: Collection[Bound], period: Period) -> dict[Gap,
         for gap, twin_ids in result.items():
             refuse_missing([gap], first_few(sorted(twin_ids), _NAMED_MAX))
     return dict(result)
+
+
+def check_figures(view: View, gaps: Iterable[Gap], twin_ids: Collection[str]) -> None:
+    """Raises ANSWER_INCOMPLETE if the view must be whole, and some twins' figures lack samples."""
+    if view.must_be_whole and twin_ids:
+        refuse_figures(gaps, first_few(sorted(twin_ids), _NAMED_MAX))
 
 
 def _by_terms(
