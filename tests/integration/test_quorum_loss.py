@@ -194,7 +194,9 @@ def sign_and_apply(loss: Loss, recovery: Path, devnet: Path, tmp_path: Path) -> 
     assert answer(*apply, *own)["log_height"] == fork + 1
     behind = answer(*apply, "--dir", tmp_path / "sensors", "--data", loss.behind)
     assert 0 < behind["log_height"] < fork
-    assert answer(*apply, "--dir", tmp_path / "maintenance")["log_height"] == 0
+    without_data = (*apply, "--dir", tmp_path / "maintenance")
+    assert refusal(*without_data, "--data", loss.behind) == "BAD_REQUEST"
+    assert answer(*without_data, "--no-content")["log_height"] == 0
     return fork
 
 

@@ -77,7 +77,7 @@ def test_the_members_recover_from_the_backup_of_a_node_that_has_pruned(
     chain = answer(*recover, "draft", file, *data, "--statement", statement, *joins)["chain_id"]
     for name in MEMBERS:
         answer(*recover, "sign", file, "--key", tmp_path / f"{name}.admin.key")
-    for node, given in zip(fresh, (data, ()), strict=True):
+    for node, given in zip(fresh, (data, ("--no-content",)), strict=True):
         genesis = ("--genesis", backup / "genesis.json")
         answer(*recover, "apply", file, "--dir", node.folder, *genesis, *given)
         node.start()

@@ -9,12 +9,12 @@ backup need not be one of their readers.
 """
 
 import os
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
-from twinledger.consortium.files.genesis import chain_id
+from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.credentials.key_files import AskPassphrase, write_key
 from twinledger.files import durable, paths
 from twinledger.files.user_files import read_file
@@ -22,6 +22,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose, StoredKey
 from twinledger.maintenance.backup_folder import backup_invalid
 from twinledger.node.configuration import Configuration
+from twinledger.node.remedies import require_data
 from twinledger.storage.content import copying
 from twinledger.storage.content.files import make_folder
 from twinledger.storage.disk.failure import as_storage_failure
@@ -51,10 +52,10 @@ def is_encrypted(backup: Path) -> bool:
     return paths.exists(backup / PRIVATE / _KEY)
 
 
-def node_has_content(settings: Configuration) -> bool:
-    """Returns whether there is any content in the folders that a node's settings name."""
+def node_has_content(settings: Configuration, chain_id: bytes | None = None) -> bool:
+    """Returns whether a node's folders have content of a chain, by default of its own."""
     with as_storage_failure("look for private content"):
-        return settings.content_store(_chain_id(settings)).folders.has_items
+        return settings.content_store(chain_id or _chain_id(settings)).folders.has_items
 
 
 def back_up_content(settings: Configuration, backup: Path, passphrase: bytes) -> int:
@@ -112,14 +113,13 @@ def restore_content(content: UnlockedContent, settings: Configuration) -> int:
     """Gives a stopped node the content that it lacks; returns the number of those items.
 
     Raises:
-        LedgerError: CONFIG_INVALID, DATA_IN_USE; BACKUP_INVALID, also after all that can be read of
-            a damaged backup was restored.
+        LedgerError: CONFIG_INVALID, DATA_IN_USE, DATA_MISSING; BACKUP_INVALID, also after all that
+            can be read of a damaged backup was restored.
         StorageFailure: a disk refused.
     """
     backup, secret = content.backup, content.secret
-    data = settings.node.data_dir
-    lock = held(data) if paths.is_dir(data / "log") else nullcontext()
-    with lock, as_storage_failure("restore the content"):
+    require_data(settings)  # or the content would go to a node that can never serve or erase it
+    with _stopped(settings), as_storage_failure("restore the content"):
         store = _store(settings, backup)
         saved = _folders(backup, secret)
         count = copying.restore(saved, store)
@@ -131,6 +131,26 @@ def restore_content(content: UnlockedContent, settings: Configuration) -> int:
                 next_step=f"Items restored: {count:,}. Restore another backup to add the rest.",
             )
     return count
+
+
+def copy_content(old: Configuration, fresh: Configuration, chain_id: bytes) -> int:
+    """Copies a stopped node's content to a node that never ran; returns the number of items.
+
+    The old node is only read, so neither a drill nor a discarded attempt costs it anything.
+
+    Raises:
+        LedgerError: DATA_IN_USE.
+        StorageFailure: a disk refused.
+    """
+    source, target = old.content_store(chain_id).folders, fresh.content_store(chain_id).folders
+    with _stopped(old), as_storage_failure("copy the content"):
+        return copying.add_missing(source, target)
+
+
+def _stopped(settings: Configuration) -> AbstractContextManager[None]:
+    """Refuses a node that runs, and keeps it from starting."""
+    data = settings.node.data_dir
+    return held(data) if paths.is_dir(data / "log") else nullcontext()
 
 
 def _create_secret(backup: Path, passphrase: bytes) -> bytes:
@@ -150,13 +170,13 @@ def _read_secret(backup: Path, passphrase: bytes) -> bytes:
 
 
 def _chain_id(settings: Configuration) -> bytes:
-    return chain_id(read_file(settings.node.genesis, Code.CONFIG_INVALID))
+    return chain_id_of(read_file(settings.node.genesis, Code.CONFIG_INVALID))
 
 
 def _store(settings: Configuration, backup: Path) -> copying.Folders:
     """Returns the folders of a node, if this user may copy between them and a backup."""
     own = _chain_id(settings)
-    if own != chain_id(read_file(backup / "genesis.json", Code.BACKUP_INVALID)):
+    if own != chain_id_of(read_file(backup / "genesis.json", Code.BACKUP_INVALID)):
         raise backup_invalid(f"{backup} is of another chain than the node {settings.node.id}")
     data = settings.node.data_dir
     if paths.exists(data) and data.stat().st_uid != os.geteuid():

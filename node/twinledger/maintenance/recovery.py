@@ -5,6 +5,9 @@ gets the log up to the fork, followed by the block that opens the new epoch. It 
 node, so it gets no vote, no head mark and no memory of peers. A fresh node without a survivor's
 folder starts with an empty log and catches up from its peers.
 
+Private content is in no data folder. The fresh node gets a copy from its member's old node, and is
+not made without content unless the user says so, or the ledger shows that the member holds none.
+
 A backup can stand for a survivor's folder: its working copy is restored from it and executed.
 """
 
@@ -55,12 +58,15 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.heads.checkpoint import head_of, origin_of
 from twinledger.ledger.keys import MessageSigner
-from twinledger.ledger.names import MemberName
+from twinledger.ledger.names import MemberName, owner_of
+from twinledger.maintenance.auditing.content import is_holder, settings_of
 from twinledger.maintenance.backup import batches, log_entries, restore_backup
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
+from twinledger.maintenance.content_backup import copy_content, node_has_content
 from twinledger.maintenance.joining import JOIN_FILE
 from twinledger.maintenance.node_folder import config_text, new_config
 from twinledger.maintenance.recovery_files import check_complete
+from twinledger.node.configuration import Configuration as Settings
 from twinledger.node.configuration import load
 from twinledger.node.services.proving import ProvenSnapshot
 from twinledger.proofs.building.builder import Builder
@@ -80,6 +86,12 @@ from twinledger.storage.snapshots.switch import begin_with, prepare_switch, swap
 RECOVERY_FILE = "recovery.json"
 _BACKUP_ID: Final = NodeId("restored-for-a-recovery")
 """The id in the working copy of a backup. No statement names it."""
+_CONTENT: Final = "private values, files or series"
+_NAME_CONTENT: Final = (
+    "Nothing was made. Give --content the node.toml of your member's old node, or its backup. If"
+    " it has neither, or no private data, use --no-content: the node then gets only what other"
+    " members hold."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -466,6 +478,8 @@ class FreshNode:
     node_id: NodeId
     height: int
     """The last height in its log."""
+    copied_items: int | None = None
+    """The number of items copied from its member's old node; None without such a node."""
 
 
 def make_folder(
@@ -474,6 +488,9 @@ def make_folder(
     genesis: Path,
     data: Path | None,
     listen: tuple[str | None, str | None],
+    *,
+    old_config: Path | None = None,
+    finds_content: bool = False,
 ) -> FreshNode:
     """Writes node.toml, genesis.json, recovery.json and the data folder of a fresh node.
 
@@ -483,10 +500,13 @@ def make_folder(
         genesis: The genesis file.
         data: A survivor's data folder, if one is available.
         listen: The client and peer addresses to listen on; None for the recorded ones.
+        old_config: The settings of the member's old node, whose content is copied.
+        finds_content: Whether to look for that node beside `data`, and to refuse a fresh node that
+            may lack content of its member.
 
     Raises:
         LedgerError: CONFIG_INVALID, KEY_MISMATCH, GENESIS_MISMATCH; the reason why the recovery is
-            invalid.
+            invalid; BAD_REQUEST if content would be left behind.
     """
     config = new_config(folder)
     check_complete(recovery)
@@ -498,13 +518,53 @@ def make_folder(
     raw = founding.raw
     if founding.chain_id != recovery.chain_id:
         raise LedgerError(Code.GENESIS_MISMATCH, f"{genesis} is not that of the recovery")
-    path = settings.node.data_dir
+    member, chain_id = owner_of(record.node_id), recovery.chain_id
+    holder = _named_holder(old_config, member, chain_id) if old_config else None
+    if finds_content and data:
+        holder = _holder_beside(data, member, chain_id)
+    # Before the data folder, so that the command can be repeated if the disk fills.
+    copied_items = copy_content(holder, settings, chain_id) if holder else None
     with survivor(data, folder) if data else nullcontext() as old:
-        height = begin_folder(path, raw, record.node_id, recovery, old)
+        if finds_content and not node_has_content(settings, chain_id):
+            _require_no_content(member, old, recovery.fork.height)
+        height = begin_folder(settings.node.data_dir, raw, record.node_id, recovery, old)
     write_new_file(folder / "genesis.json", raw)
     write_new_file(folder / RECOVERY_FILE, recovery.raw)
     write_new_file(config, text.encode())
-    return FreshNode(config, record.node_id, height)
+    return FreshNode(config, record.node_id, height, copied_items)
+
+
+def _named_holder(config: Path, member: str, chain_id: bytes) -> Settings:
+    """Returns the settings in a file, or raises unless that node has content of the member."""
+    settings = load(config)
+    if owner_of(settings.node.id) != member:
+        detail = f"{config} has the settings of {settings.node.id}, which is no node of {member}"
+        raise LedgerError(Code.BAD_REQUEST, detail, next_step=_NAME_CONTENT)
+    if not node_has_content(settings, chain_id):
+        detail = f"{settings.content.keys_folder} has no private content of this ledger"
+        raise LedgerError(Code.BAD_REQUEST, detail, next_step=_NAME_CONTENT)
+    return settings
+
+
+def _holder_beside(data: Path, member: str, chain_id: bytes) -> Settings | None:
+    """Returns the settings beside a data folder, if that node has content of the member."""
+    settings = settings_of(data, None)
+    if settings is None or owner_of(settings.node.id) != member:
+        return None
+    return settings if node_has_content(settings, chain_id) else None
+
+
+def _require_no_content(member: str, old: Survivor | None, fork: int) -> None:
+    """Raises BAD_REQUEST unless a survivor's ledger shows that a member has no content to bring."""
+    if old is None:
+        detail = f"without --data, nothing shows whether {member} holds {_CONTENT}"
+    elif is_holder(old.stores.chain, member):
+        detail = f"{member} holds {_CONTENT}, which the fresh node would lack"
+    elif (old.stores.chain.applied_height or 0) < fork and owner_of(old.folder.node_id) != member:
+        detail = f"--data ends before the fork, so it cannot show whether {member} holds {_CONTENT}"
+    else:
+        return
+    raise LedgerError(Code.BAD_REQUEST, detail, next_step=_NAME_CONTENT)
 
 
 def _record(recovery: RecoveryFile, join: JoinFile) -> Node:

@@ -9,6 +9,8 @@ from twinledger.files.signed_files import load_join
 from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.node.configuration import Configuration
+from twinledger.storage.folder.data_folder import DataFolder
 
 ADMIN_PROFILE: Final = "admin.toml"
 """The last file that `node setup` writes into a node's folder."""
@@ -49,6 +51,19 @@ def commands_to_mend(
         lines = [f"  {number}. {step}" for number, step in enumerate(steps, 1)]
         return "\n".join(["", _REPLACING, *lines, _RESTORING])
     return ""
+
+
+def require_data(settings: Configuration) -> None:
+    """Raises DATA_MISSING, with the commands that replace the node, if it has no data folder."""
+    node, keys = settings.node, settings.keys.folder
+    try:
+        DataFolder.require_data(node.data_dir)
+    except LedgerError as missing:
+        commands = commands_to_mend(
+            missing.code, node.id, needs_replacement=True, keys=keys, genesis=node.genesis
+        )
+        advice = missing.next_step + commands
+        raise LedgerError(missing.code, missing.detail, next_step=advice) from None
 
 
 def _replacement(old: str, genesis: Path, devnet: Path | None) -> list[str]:

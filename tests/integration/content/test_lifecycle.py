@@ -24,7 +24,7 @@ from tests.integration.content.holders import (
     states,
     until,
 )
-from tests.support.cli.commands import answer, vote_out
+from tests.support.cli.commands import answer, refusal, vote_out
 from tests.support.nodes.joining import make_join
 from tests.support.nodes.membership import Membership, of_operator
 from tests.support.storage.disks import on_disk
@@ -203,7 +203,7 @@ def test_a_replaced_node_fetches_what_others_hold_and_keeps_what_is_moved_to_it(
         NodeProcess(successor).kill()
 
 
-def test_a_recovery_says_to_move_the_content_and_then_every_holder_has_it_again(holders, tmp_path):
+def test_a_recovery_copies_only_own_content_and_then_every_holder_has_it_again(holders, tmp_path):
     layout, twin_id = holders.devnet.layout, holders.new_twin()
     attach(holders, twin_id, READER)
     with holders.client(AUTHOR) as author:
@@ -219,11 +219,12 @@ def test_a_recovery_says_to_move_the_content_and_then_every_holder_has_it_again(
     for member in members:
         answer(*recover, "sign", recovery, "--key", keys / f"{member}.admin.key")
     apply = (*recover, "apply", recovery, "--genesis", layout.genesis, "--dir")
-    (warning,) = answer(*apply, tmp_path / THIRD, "--data", survivor / "data")["warnings"]
-    assert "content-keys" in warning
-    for member in (AUTHOR, READER):  # so the only copy waits for its node to catch up
-        answer(*apply, tmp_path / member)
-    move_content(survivor, tmp_path / AUTHOR)
+    answer(*apply, tmp_path / THIRD, "--data", survivor / "data")
+    assert not (tmp_path / THIRD / "content-keys").exists()
+    assert refusal(*apply, tmp_path / READER, "--data", survivor / "data") == "BAD_REQUEST"
+    answer(*apply, tmp_path / READER, "--no-content")
+    # Without --data, so the only copy waits for its node to catch up.
+    answer(*apply, tmp_path / AUTHOR, "--content", survivor / "node.toml")
     answer(*recover, "profile", recovery, "--out", profile)
     nodes = [NodeProcess(tmp_path / member) for member in members]
     try:

@@ -4,7 +4,7 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.support.cli.user import User, until
+from tests.support.cli.user import User, printed, until
 from tests.support.nodes.single_node import free_address
 from twinledger.ledger.catalogue.steps import Step
 
@@ -13,6 +13,34 @@ UP = "the node is up"
 
 def keys_in(folder: Path) -> int:
     return len([*folder.glob("content-keys/*/??/*/*.key")])
+
+
+def files_in(folder: Path) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def signed_recovery(user: User, devnet: Path, source: Path) -> tuple[object, ...]:
+    """Makes the folder `new` and the profile `recovered`; returns the command that applies it."""
+    recover, data = ("consortium", "recover"), ("--data", source)
+    key = ("--key", devnet / "keys/utility.admin.key")
+    node = ("--member", "utility", "--node", "utility-2")
+    addresses = ("--peer-address", free_address(), "--client-address", free_address())
+    user.type("consortium", "join", "init", "new", *node, *addresses, *key)
+    user.type(*recover, "statement", *data, *key, "--out", "stated")
+    parts = ("--statement", "stated", "--join", "new/join.json")
+    user.type(*recover, "draft", "recovery", *data, *parts)
+    user.type(*recover, "sign", "recovery", *key)
+    user.type(*recover, "profile", "recovery", "--out", "recovered", *key)
+    return (*recover, "apply", "recovery", "--genesis", devnet / "genesis.json")
+
+
+def assert_nothing_is_restored_without_data(user: User, node: Path, saved: str) -> None:
+    (node / "data").rename("lost")
+    before, restore = files_in(node), printed(Step.RESTORE_CONTENT, saved)
+    assert "consortium replace-node utility-1" in user.fail("DATA_MISSING", *restore)
+    user.fail("DATA_MISSING", *restore, "--id", "utility-1", "--dir", "elsewhere")
+    assert files_in(node) == before
+    Path("lost").rename(node / "data")
 
 
 def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
@@ -54,9 +82,8 @@ def test_a_lost_disk_is_restored_and_the_erasures_since_are_repeated(
     Path("saved/private/key").rename("key")
     user.fail("is missing", "node", "restore", "saved", "--content", config)
     Path("key").rename("saved/private/key")
-    (node / "data").rename("lost")
-    assert "it cannot start again: replace it" in user.follow(Step.RESTORE_CONTENT, saved)
-    Path("lost").rename(node / "data")
+    assert_nothing_is_restored_without_data(user, node, saved)
+    user.follow(Step.RESTORE_CONTENT, saved)
     user.fail("should have been destroyed", "node", "audit", node / "data")
 
     shutil.rmtree(node / "data/chain")  # like a new node, it goes through all earlier states
@@ -76,7 +103,7 @@ def test_a_recovery_from_a_backup_brings_its_content_back_or_is_refused(
     start_devnet: Callable[..., Path],
 ):
     devnet, user = start_devnet(1), User(TWINLEDGER_PASSPHRASE="open sesame")
-    access, key = ("--devnet", devnet), ("--key", devnet / "keys/utility.admin.key")
+    access = ("--devnet", devnet)
     user.type("twin", "create", "pump-7", *access)
     user.type("twin", "set", "pump-7", "price=4217", "--for", "member:utility", *access)
     user.type("twin", "get", "pump-7", *access)  # it waits for the certificate
@@ -84,26 +111,58 @@ def test_a_recovery_from_a_backup_brings_its_content_back_or_is_refused(
     user.type("devnet", "down", "--dir", devnet)
     shutil.rmtree(devnet / "nodes/utility-1")
 
-    recover, data = ("consortium", "recover"), ("--data", "saved")
-    node = ("--member", "utility", "--node", "utility-2")
-    addresses = ("--peer-address", free_address(), "--client-address", free_address())
-    user.type("consortium", "join", "init", "new", *node, *addresses, *key)
-    user.type(*recover, "statement", *data, *key, "--out", "stated")
-    parts = ("--statement", "stated", "--join", "new/join.json")
-    user.type(*recover, "draft", "recovery", *data, *parts)
-    user.type(*recover, "sign", "recovery", *key)
-    user.type(*recover, "profile", "recovery", "--out", "recovered", *key)
-    apply = (*recover, "apply", "recovery", "--genesis", "saved/genesis.json", *data, "--dir")
+    apply = (*signed_recovery(user, devnet, Path("saved")), "--data", "saved", "--dir")
 
     user.fail("add --content saved", *apply, "new")
     User().fail("KEY_LOCKED", *apply, "new", "--content", "saved")
     shutil.copytree("new", "bare")
-    warning = user.type(*apply, "bare", "--no-content")
+    user.type(*apply, "bare", "--no-content")
     assert keys_in(Path("bare")) == 0
-    user.follow(Step.RESTORE_CONTENT, warning, backup="saved")
+    user.type("node", "restore", "saved", "--content", "bare/node.toml")
     assert keys_in(Path("bare")) == 1
 
     applied = user.type(*apply, "new", "--content", "saved")
     with user.follow_until(Step.RUN_NODE, applied, UP):
         read = ("twin", "get", "pump-7", "--profile", "recovered")
         until(lambda: "4217" in user.attempt(*read).output, "the restored value")
+
+
+def test_a_recovery_from_a_survivor_copies_its_content_or_is_refused(
+    user: User, start_devnet: Callable[..., Path]
+):
+    devnet = start_devnet(1, "--protocol", "3")
+    old, access = devnet / "nodes/utility-1", ("--devnet", devnet)
+    user.type("twin", "create", "pump-7", *access)
+    user.type("twin", "set", "pump-7", "price=4217", "--for", "member:utility", *access)
+    user.type("twin", "record", "pump-7", "pulse", "7319", "--for", "member:utility", *access)
+    user.type("twin", "get", "pump-7", *access)  # it waits for the certificate
+    user.type("devnet", "down", "--dir", devnet)
+    apply = (*signed_recovery(user, devnet, old / "data"), "--dir")
+    shutil.copytree(old / "data", "alone/data")
+    foreign = old / "foreign.toml"
+    foreign.write_text((old / "node.toml").read_text().replace('"utility-1"', '"maker-1"'))
+    for folder in ("named", "moved", "bare"):
+        shutil.copytree("new", folder)
+    before = files_in(old), files_in(Path("new"))
+
+    assert "--no-content" in user.fail("without --data, nothing shows", *apply, "new")
+    user.fail("which the fresh node would lack", *apply, "new", "--data", "alone/data")
+    user.fail("no node of utility", *apply, "new", "--content", foreign)
+    user.fail("not both", *apply, "new", "--content", old / "node.toml", "--no-content")
+    assert files_in(Path("new")) == before[1]
+
+    user.type(*apply, "named", "--data", "alone/data", "--content", old / "node.toml")
+    user.type(*apply, "bare", "--data", old / "data", "--no-content")
+    for folder in ("content", "content-keys"):
+        shutil.copytree(old / folder, Path("moved", folder))
+    user.type(*apply, "moved")
+    assert [keys_in(Path(folder)) for folder in ("named", "bare", "moved")] == [1, 0, 1]
+    user.fail("has no private content", *apply, "new", "--content", "bare/node.toml")
+
+    applied = user.type(*apply, "new", "--data", old / "data")
+    assert "Copied 2 items" in applied
+    assert files_in(old) == before[0]
+    with user.follow_until(Step.RUN_NODE, applied, UP):
+        read = ("twin", "get", "pump-7", "--profile", "recovered")
+        until(lambda: "4217" in user.attempt(*read).output, "the copied value")
+        assert "7319" in user.type("twin", "samples", "pump-7", "pulse", "--profile", "recovered")

@@ -273,20 +273,11 @@ def recover_from(site, source):
     for member in MEMBERS:
         run(*recover, "sign", file, "--key", site.key(member))
     answer(*recover, "profile", file, "--out", site.profile)
+    apply = (*recover, "apply", file, "--genesis", site.layout.genesis, "--dir")
+    of_survivor = (*data, "--content", site.nodes["plant"].folder / "node.toml")
     for member in MEMBERS:
-        new, is_survivor = site.folder / member, member == "plant"
-        answer(
-            *recover,
-            "apply",
-            file,
-            "--dir",
-            new,
-            "--genesis",
-            site.layout.genesis,
-            *data * is_survivor,
-        )
-        for name in ("content", "content-keys") * is_survivor:
-            shutil.move(site.nodes[member].folder / name, new / name)
+        new = site.folder / member
+        answer(*apply, new, *(of_survivor if member == "plant" else ["--no-content"]))
         site.start(member, new)
 
 

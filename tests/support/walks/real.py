@@ -266,7 +266,8 @@ class RealWorld:
             self._recovery("sign", recovery, "--key", key)
         for machine in successors:
             folder = ("--dir", self._layout.node_folder(machine.entry))
-            data = ("--data", old / "data") if machine.entry.member == survivor.entry.member else ()
+            is_survivor = machine.entry.member == survivor.entry.member
+            data = ("--data", old / "data") if is_survivor else ("--no-content",)
             self._recovery("apply", recovery, *folder, "--genesis", self._layout.genesis, *data)
         profile = profile_path(self._layout.path)
         self._shell("rm", profile)

@@ -490,6 +490,8 @@ class SimulatedWorld:
             words = [recovery, "--dir", site.folder, "--genesis", self.folder / "genesis.json"]
             if site.member == survivor.member:
                 words += ["--data", survivor.folder / "data"]
+            else:
+                words.append("--no-content")
             self.command(*recover, "apply", *words)
         fresh = self.folder / f"{self._serial}.toml"
         self.command(*recover, "profile", recovery, "--out", fresh)

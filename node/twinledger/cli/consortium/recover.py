@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from twinledger.cli.nodes.backup import doubt_warnings, refuse_to_drop_content, restored_text
+from twinledger.cli.nodes.backup import doubt_warnings, require_content_choice, restored_text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import storage_errors
@@ -44,14 +44,23 @@ from twinledger.maintenance.recovery_files import (
 from twinledger.proofs.verify import at_fork
 from twinledger.proofs.wording.phrases import plural
 
+if TYPE_CHECKING:
+    from twinledger.maintenance.recovery import FreshNode
+
 _EXAMPLE = """
 twinledger consortium recover statement --config utility-1/node.toml --out utility-1.statement
 twinledger consortium recover draft recovery.json --config utility-1/node.toml \\
     --statement utility-1.statement --join utility/join.json --join maker/join.json
 twinledger consortium recover sign recovery.json --key utility.admin.key
-twinledger consortium recover apply recovery.json --dir utility --genesis genesis.json
+twinledger consortium recover apply recovery.json --dir utility --genesis genesis.json \\
+    --data utility-1/data
 """
 _REPEAT_ERASURES = "Once it runs, repeat every erasure and unsharing that was in a lost block."
+_CONTENT_COPIED = (
+    "Copied {items} of private values, files and series. No erasure reaches the old node, so"
+    " destroy its folders content and content-keys once the fresh node serves them"
+    " (docs/operations/content.md)."
+)
 _CONFIG = click.option("--config", type=FILE, help="The survivor's node.toml. It must be down.")
 _DATA = click.option("--data", type=DIRECTORY, help="Instead of --config: a backup.")
 
@@ -196,11 +205,12 @@ twinledger consortium recover apply recovery.json --dir utility --genesis genesi
 @click.option("--data", type=DIRECTORY, help="A survivor's data folder, or a backup; only read.")
 @click.option(
     "--content",
-    type=DIRECTORY,
-    metavar="BACKUP",
-    help="Your member's own backup. The node gets its private values, files and series.",
+    type=click.Path(path_type=Path),
+    metavar="NODE_TOML|BACKUP",
+    help="Your member's old node or backup, whose private values, files and series the node gets."
+    " Default: the node of --data, if it is your member's.",
 )
-@click.option("--no-content", is_flag=True, help="Go without those of the backup in --data.")
+@click.option("--no-content", is_flag=True, help="Bring none; get only what other members hold.")
 @listen_options
 def apply(
     *,
@@ -218,44 +228,45 @@ def apply(
     With a surviving node's data folder, the ledger is copied from it up to the point of the
     restart. At least one node needs a folder that reaches that point; the others catch up from that
     node.
+
+    Private values, files and series are copied from your member's old node or backup. If your
+    member may hold some and the command finds none, it makes nothing.
     """
     from twinledger.maintenance.content_backup import restore_content, unlock_content
     from twinledger.maintenance.recovery import make_folder
     from twinledger.node.configuration import load
 
-    if content and no_content:
-        raise click.UsageError("use --content or --no-content, not both")
-    if data and not (content or no_content):
-        refuse_to_drop_content(data, f"--content {data}")
+    require_content_choice(data, content, no_content, f"--content {data}")
     recovery = read_recovery(file)
     with storage_errors():
-        unlocked = unlock_content(content, ask_passphrase) if content else None
-        fresh = make_folder(recovery, folder, genesis, data, (listen_client, listen_peer))
-        count = restore_content(unlocked, load(fresh.config)) if unlocked else None
-    warning = _no_content_warning(fresh.config) if count is None else _REPEAT_ERASURES
+        backup = unlock_content(content, ask_passphrase) if content and content.is_dir() else None
+        fresh = make_folder(
+            recovery,
+            folder,
+            genesis,
+            data,
+            (listen_client, listen_peer),
+            old_config=None if backup else content,
+            finds_content=not (content or no_content),
+        )
+        restored_items = restore_content(backup, load(fresh.config)) if backup else None
+    _print_applied(fresh, folder, restored_items)
+
+
+def _print_applied(fresh: "FreshNode", folder: Path, restored_items: int | None) -> None:
     if wants_json():
         made = {"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height}
-        restored = {} if count is None else {"content_items": count}
-        print_json(made | restored | warnings_json([warning]))
+        count = fresh.copied_items if restored_items is None else restored_items
+        content = {} if count is None else {"content_items": count}
+        print_json(made | content | warnings_json([_REPEAT_ERASURES]))
         return
-    print_warnings([warning])
+    print_warnings([_REPEAT_ERASURES])
     click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
-    if count is not None:
-        click.echo(restored_text(count))
+    if restored_items is not None:
+        click.echo(restored_text(restored_items))
+    if fresh.copied_items:
+        click.echo(_CONTENT_COPIED.format(items=plural(fresh.copied_items, "item")))
     click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=fresh.config)}")
-
-
-def _no_content_warning(config: Path) -> str:
-    from twinledger.node.configuration import load
-
-    state = load(config).content.folder.parent
-    restore = Step.RESTORE_CONTENT.inline(node_toml=config)
-    return (
-        "The fresh node has no private values, files or series. If your member's old node has the "
-        f"folders content and content-keys, move both into {state} before the first start. Or "
-        f"restore them from your member's backup: {restore}. What no member moves or restores is "
-        f"lost (docs/operations/content.md). {_REPEAT_ERASURES}"
-    )
 
 
 @recover.command(example="twinledger consortium recover profile recovery.json --out profile.toml")

@@ -57,10 +57,6 @@ _CONTENT_RESTORED = (
     " has caught up, and destroys what was erased, was unshared or has expired since the backup."
     " The backup itself still has that."
 )
-_WITHOUT_DATA = (
-    "But this node has no data folder. If it ever ran, it cannot start again: replace it, and"
-    " restore the content into the new node (docs/operations/replace.md)."
-)
 
 
 class _ContentSource(NamedTuple):
@@ -137,8 +133,7 @@ def backup(
 
     if len(paths) != (1 if name else 2):
         raise click.UsageError("name a stopped node's DATA_DIR and OUT, or --node NODE and OUT")
-    if content and no_content:
-        raise click.UsageError("use --content or --no-content, not both")
+    _refuse_both(content, no_content)
     out = paths[-1]
     with storage_errors():
         source = None
@@ -323,11 +318,8 @@ def restore(
     Private content is not in a data folder. If the backup has some, add --content for a node of
     the same member, or else --no-content. --content alone restores nothing but the content.
     """
-    if content and no_content:
-        raise click.UsageError("use --content or --no-content, not both")
+    require_content_choice(source, content, no_content, "--content NODE_TOML")
     if node_id is not None and folder is not None:
-        if not (content or no_content):
-            refuse_to_drop_content(source, "--content NODE_TOML")
         _restore_node(source, NodeId(node_id), folder, content)
     elif content is not None and node_id is None and folder is None:
         _restore_content(source, content)
@@ -335,11 +327,22 @@ def restore(
         raise click.UsageError("give both --id and --dir, or only --content")
 
 
-def refuse_to_drop_content(source: Path, option: str) -> None:
-    """Raises BAD_REQUEST if a backup has content. Only the user knows whose backup it is."""
+def _refuse_both(content: Path | None, no_content: bool) -> None:
+    if content and no_content:
+        raise click.UsageError("use --content or --no-content, not both")
+
+
+def require_content_choice(
+    source: Path | None, content: Path | None, no_content: bool, option: str
+) -> None:
+    """Refuses both --content and --no-content, and neither if `source` is a backup with content.
+
+    Only the user knows whose backup it is. `option` is how this command would restore it.
+    """
     from twinledger.maintenance.content_backup import has_content
 
-    if has_content(source):
+    _refuse_both(content, no_content)
+    if source and not (content or no_content) and has_content(source):
         raise LedgerError(
             Code.BAD_REQUEST,
             f"{source} has private values, files or series, which the new node would lack",
@@ -358,10 +361,13 @@ def _restore_node(source: Path, node_id: NodeId, folder: Path, config: Path | No
     from twinledger.maintenance.backup_folder import BackupFolder
     from twinledger.maintenance.content_backup import restore_content, unlock_content
     from twinledger.node.configuration import load
+    from twinledger.node.remedies import require_data
 
     settings = load(config) if config else None
     if settings:
         _require_same_node(settings.node.id, node_id)
+        if settings.node.data_dir.resolve() != folder.resolve():
+            require_data(settings)  # before the folder is made
     with storage_errors():
         content = unlock_content(source, ask_passphrase) if settings else None
         certified_at_us, warnings = BackupFolder(source).certified_at_us, doubt_warnings(source)
@@ -386,7 +392,4 @@ def _restore_content(source: Path, config: Path) -> None:
     settings = load(config)
     with storage_errors():
         count = restore_content(unlock_content(source, ask_passphrase), settings)
-    text = restored_text(count)
-    if not settings.node.data_dir.is_dir():
-        text += f" {_WITHOUT_DATA}"
-    print_answer({"content_items": count}, text)
+    print_answer({"content_items": count}, restored_text(count))

@@ -3,7 +3,6 @@
 import asyncio
 import json
 from dataclasses import asdict
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -77,21 +76,22 @@ def status(
 def _last_exit(config: Path) -> dict[str, Any] | None:
     """Returns how the node stopped, with the commands that mend it; raises DATA_MISSING."""
     from twinledger.node.configuration import load
-    from twinledger.node.remedies import commands_to_mend
+    from twinledger.node.remedies import commands_to_mend, require_data
     from twinledger.storage.folder.data_folder import DataFolder
 
     settings = load(config)
-    node, keys = settings.node, settings.keys.folder
-    commands_for = partial(commands_to_mend, node_id=node.id, keys=keys, genesis=node.genesis)
-    try:
-        DataFolder.require_data(node.data_dir)
-    except LedgerError as missing:
-        advice = missing.next_step + commands_for(missing.code, needs_replacement=True)
-        raise LedgerError(missing.code, missing.detail, next_step=advice) from None
+    require_data(settings)
+    node = settings.node
     last = DataFolder.last_exit(node.data_dir)
     if last is None:
         return None
-    commands = commands_for(last.code, needs_replacement=last.needs_replacement)
+    commands = commands_to_mend(
+        last.code,
+        node.id,
+        needs_replacement=last.needs_replacement,
+        keys=settings.keys.folder,
+        genesis=node.genesis,
+    )
     return asdict(last) | {"next_step": completed(last.next_step + commands)}
 
 

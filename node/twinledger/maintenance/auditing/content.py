@@ -49,8 +49,11 @@ def settings_of(folder: Path, config: Path | None) -> Configuration | None:
 def should_hold_content(chain: ChainReader, node_id: str) -> bool:
     """Returns whether the ledger makes a node the holder of any private value, file or series."""
     member = _member_of(chain, node_id)
-    if member is None:
-        return False
+    return member is not None and is_holder(chain, member)
+
+
+def is_holder(chain: ChainReader, member: str) -> bool:
+    """Returns whether the ledger makes a member the holder of any private value, file or series."""
     return any(_due(chain, member)) or any(held_collections(chain, member))
 
 

@@ -147,6 +147,16 @@ def restore(backup: Folders, store: Folders) -> int:
     Raises:
         OSError: a disk refused.
     """
+    count = add_missing(backup, store)
+    # This backup may follow the store now. Another of the lost disk may not: it could have more.
+    for source, target in zip(store, backup, strict=True):
+        with suppress(OSError):  # it may be read-only
+            _give_name(source, target)
+    return count
+
+
+def add_missing(backup: Folders, store: Folders) -> int:
+    """Does what `restore` does, but only reads `backup`, which may thus be another node's store."""
     for folder in store:
         make_folder(folder)
     durable.replace(store.restored, b"")
@@ -165,10 +175,6 @@ def restore(backup: Folders, store: Folders) -> int:
             elif not (has_bytes and own_key):
                 (store.content / name.with_suffix(".part")).unlink(missing_ok=True)
                 count += _copy(backup, store, name)
-    # This backup may follow the store now. Another of the lost disk may not: it could have more.
-    for source, target in zip(store, backup, strict=True):
-        with suppress(OSError):  # it may be read-only
-            _give_name(source, target)
     return count
 
 
