@@ -1,6 +1,7 @@
 """Real nodes say whether they are ready and reachable: by HTTP, gRPC health, status and check."""
 
 import asyncio
+import errno
 import http.client
 import json
 import shlex
@@ -28,6 +29,7 @@ from twinledger.devnet.creation import toml_of
 from twinledger.devnet.layout import NodeEntry
 from twinledger.devnet.process import PROGRAM, child_environment
 from twinledger.maintenance.node_check import check_node
+from twinledger.storage.content import copying
 
 
 @dataclass
@@ -149,6 +151,28 @@ def test_metrics_tell_of_backups_and_open_proposals_but_of_no_twin(probed: Probe
     probed.start()
     until(lambda: probed.metrics().get("ready"), "readiness in the metrics")
     assert began_s <= probed.metrics()["backup_timestamp_seconds"] <= time.time()
+
+
+def test_only_a_backup_that_saved_the_content_counts_for_it(probed: Probed, tmp_path, monkeypatch):
+    metric, member = "content_backup_timestamp_seconds", probed.node.member
+    access = "--devnet", probed.devnet.layout.path, "--as", f"{member}/admin"
+    assert metric not in probed.metrics()
+    answer("twin", "create", "offer-1", *access)
+    answer("twin", "set", "offer-1", "price=4217", "--for", f"member:{member}", *access)
+    until(lambda: probed.metrics().get(metric) == 0, "content without a backup")
+
+    monkeypatch.setenv("TWINLEDGER_PASSPHRASE", "open sesame")
+    probed.command("backup", tmp_path / "backup", "--no-content")
+    with monkeypatch.context() as patch:
+        patch.setattr(copying, "_copy", Mock(side_effect=OSError(errno.ENOSPC, "disk full")))
+        failed = run("node", "backup", "--node", probed.node.name, *access[:2], tmp_path / "a")
+    assert "disk full" in failed.stderr
+    assert probed.command("status")["content_backed_up_at_us"] == 0
+
+    began_s = time.time()
+    probed.command("backup", tmp_path / "backup")
+    assert probed.command("status")["content_backed_up_at_us"] >= began_s * 1e6
+    until(lambda: probed.metrics()[metric] >= began_s, "the backup in the metrics")
 
 
 def test_a_node_that_no_peer_reaches_names_its_address_and_blames_nobody(probed: Probed):

@@ -184,7 +184,14 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: The node has sent no whole backup in the last two days, or none ever. See docs/operations/backup.md.
+          summary: The node has sent no whole backup of its blocks in the last two days, or none ever. See docs/operations/backup.md.
+      # Delete this rule only if you leave private content out of all backups on purpose.
+      - alert: TwinledgerContentBackupOld
+        expr: time() - twinledger_node_content_backup_timestamp_seconds > 2 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The node holds private content, and no backup of the last two days has saved it. See docs/operations/backup.md.
       - alert: TwinledgerProposalExpires
         expr: twinledger_node_proposal_expiry_timestamp_seconds - time() < 2 * 86400
         labels: {severity: warning}

@@ -9,14 +9,14 @@ backup need not be one of their readers.
 """
 
 import os
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
 from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.credentials.key_files import AskPassphrase, write_key
-from twinledger.files import durable, paths
+from twinledger.files import durable, paths, platform
 from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose, StoredKey
@@ -77,7 +77,12 @@ def back_up_content(settings: Configuration, backup: Path, passphrase: bytes) ->
                 secret = _read_secret(backup, passphrase)
             else:
                 secret = _create_secret(backup, passphrase)
-            return copying.back_up(store, _folders(backup, secret))
+            began_us = platform.now_us()
+            count = copying.back_up(store, _folders(backup, secret))
+    # A full or read-only disk must not spoil the backup. The node's alert then reports it as old.
+    with suppress(OSError):
+        copying.note_backup(store, began_us)
+    return count
 
 
 def loss_warnings(settings: Configuration, backup: Path) -> list[str]:

@@ -97,8 +97,13 @@ def _of_duties(node: NodeStatus) -> Iterator[Metric]:
     yield gauge("node_ready", "Whether clients should be sent to it.", node.ready)
     yield gauge(
         "node_backup_timestamp_seconds",
-        "When it last sent a whole backup; 0 if it never did.",
+        "When it last sent a whole backup of its blocks; 0 if it never did.",
         _seconds(node.backed_up_at_us),
+    )
+    yield gauge(
+        "node_content_backup_timestamp_seconds",
+        "When its private content was last backed up; 0 if never, and missing if it holds none.",
+        _seconds(node.content_backed_up_at_us),
     )
     yield gauge(
         "node_proposal_expiry_timestamp_seconds",

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
@@ -27,6 +27,7 @@ from twinledger.metrics.gauges import gauge
 from twinledger.metrics.node_gauges import node_gauges
 from twinledger.metrics.plain_http import Answer, listening_socket, serve
 from twinledger.node.serving import Ports
+from twinledger.storage.content.copying import Folders, last_backup_us
 
 FRESH_S: Final = 0.25
 """How long a report and its metrics are used again."""
@@ -44,6 +45,8 @@ class Report(NamedTuple):
 
     reasons: Sequence[str]
     status: NodeStatus | None = None
+    content: Folders | None = None
+    """The node's content folders. Only metrics read them, so no slow disk delays a probe."""
 
 
 _STARTING: Final = Report(["The node is starting or stopping."])
@@ -110,12 +113,17 @@ class Probes:
     async def _metrics(self) -> bytes:
         report = await self._report()
         if time.monotonic() - self._rendered[0] > FRESH_S:
-            self._rendered = time.monotonic(), generate_latest(_Metrics(report.status))
+            status = report.status
+            if status and report.content:
+                backed_up_at_us = await asyncio.to_thread(last_backup_us, report.content)
+                status = replace(status, content_backed_up_at_us=backed_up_at_us)
+            self._rendered = time.monotonic(), generate_latest(_Metrics(status))
         return self._rendered[1]
 
 
 def _report_of(ports: Ports) -> Report:
-    return Report(ports.health.reasons(), NodeStatus.from_message(ports.operator.status()))
+    status = NodeStatus.from_message(ports.operator.status())
+    return Report(ports.health.reasons(), status, ports.operator.content_folders)
 
 
 def _unavailable(report: Report) -> Answer:

@@ -284,6 +284,7 @@ class GetStatusResponse(_message.Message):
     PRIVATE_SERIES_FIELD_NUMBER: _builtins.int
     DEFAULT_ALLOWANCE_FIELD_NUMBER: _builtins.int
     HOLDS_CONTENT_FIELD_NUMBER: _builtins.int
+    CONTENT_BACKED_UP_AT_US_FIELD_NUMBER: _builtins.int
     node_id: _builtins.str
     """The node's id."""
     member: _builtins.str
@@ -333,8 +334,8 @@ class GetStatusResponse(_message.Message):
     ready: _builtins.bool
     """Whether clients should be sent to it, as its health service says; absent in release 1.0.0."""
     backed_up_at_us: _builtins.int
-    """When it last sent a whole backup; microseconds since 1970, 0 if it never did. Absent in release
-    1.0.0.
+    """When it last sent a whole backup of its chain; microseconds since 1970, 0 if it never did.
+    Absent in release 1.0.0.
     """
     proposal_expires_at_us: _builtins.int
     """When the next open proposal expires; microseconds since 1970. Absent if none is open."""
@@ -347,6 +348,10 @@ class GetStatusResponse(_message.Message):
     holds_content: _builtins.bool
     """Whether it has private values, files or segments on its disk, which Backup does not send.
     Absent if it cannot tell, and before release 2.0.0.
+    """
+    content_backed_up_at_us: _builtins.int
+    """When the last complete backup of those began; microseconds since 1970, 0 if there was none.
+    Absent if it holds none, and before release 2.0.0.
     """
     @_builtins.property
     def peers(self) -> _containers.RepeatedCompositeFieldContainer[Global___PeerStatus]:
@@ -420,15 +425,18 @@ class GetStatusResponse(_message.Message):
         private_series: Global___HeldSeries | None = ...,
         default_allowance: Global___DefaultAllowance | None = ...,
         holds_content: _builtins.bool | None = ...,
+        content_backed_up_at_us: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_holds_content", b"_holds_content", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "default_allowance", b"default_allowance", "growth", b"growth", "holds_content", b"holds_content", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_content_backed_up_at_us", b"_content_backed_up_at_us", "_holds_content", b"_holds_content", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "content_backed_up_at_us", b"content_backed_up_at_us", "default_allowance", b"default_allowance", "growth", b"growth", "holds_content", b"holds_content", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_holds_content", b"_holds_content", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "default_allowance", b"default_allowance", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "holds_content", b"holds_content", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_content_backed_up_at_us", b"_content_backed_up_at_us", "_holds_content", b"_holds_content", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "content_backed_up_at_us", b"content_backed_up_at_us", "default_allowance", b"default_allowance", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "growth", b"growth", "head", b"head", "height", b"height", "holds_content", b"holds_content", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "private_series", b"private_series", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__backed_up_at_us: _TypeAlias = _typing.Literal["backed_up_at_us"]  # noqa: Y015
     _WhichOneofArgType__backed_up_at_us: _TypeAlias = _typing.Literal["_backed_up_at_us", b"_backed_up_at_us"]  # noqa: Y015
     _WhichOneofReturnType__certified_height: _TypeAlias = _typing.Literal["certified_height"]  # noqa: Y015
     _WhichOneofArgType__certified_height: _TypeAlias = _typing.Literal["_certified_height", b"_certified_height"]  # noqa: Y015
+    _WhichOneofReturnType__content_backed_up_at_us: _TypeAlias = _typing.Literal["content_backed_up_at_us"]  # noqa: Y015
+    _WhichOneofArgType__content_backed_up_at_us: _TypeAlias = _typing.Literal["_content_backed_up_at_us", b"_content_backed_up_at_us"]  # noqa: Y015
     _WhichOneofReturnType__holds_content: _TypeAlias = _typing.Literal["holds_content"]  # noqa: Y015
     _WhichOneofArgType__holds_content: _TypeAlias = _typing.Literal["_holds_content", b"_holds_content"]  # noqa: Y015
     _WhichOneofReturnType__pending_protocol: _TypeAlias = _typing.Literal["pending_protocol"]  # noqa: Y015
@@ -447,6 +455,8 @@ class GetStatusResponse(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__backed_up_at_us) -> _WhichOneofReturnType__backed_up_at_us | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__certified_height) -> _WhichOneofReturnType__certified_height | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__content_backed_up_at_us) -> _WhichOneofReturnType__content_backed_up_at_us | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__holds_content) -> _WhichOneofReturnType__holds_content | None: ...
     @_typing.overload

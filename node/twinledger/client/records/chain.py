@@ -299,7 +299,8 @@ class NodeStatus:
         shut_out: The members that its operator shut out.
         clock_ahead_us: How far its machine's clock is ahead of those of most nodes.
         ready: Whether clients should be sent to it; None if it does not say.
-        backed_up_at_us: When it last sent a whole backup; 0 if never, None if it does not say.
+        backed_up_at_us: When it last sent its chain to a backup; 0 if never, None if it does not
+            say.
         proposal_expires_at_us: When the next open proposal expires; None if none is open.
         protocol_versions: The protocol versions that it executes; none in release 1.0.0.
         protocol: The protocol version of the next block; None if it does not say.
@@ -308,6 +309,8 @@ class NodeStatus:
         growth: How fast its data grows; None if it does not say.
         private_series: The private series that it holds; None if there are none.
         default_allowance: Its own daily allowance for each member; None if it has none.
+        content_backed_up_at_us: When its private values, files and series were last backed up; 0 if
+            never, None if it holds none or does not say.
     """
 
     node_id: str
@@ -346,6 +349,7 @@ class NodeStatus:
     growth: Growth | None = None
     private_series: HeldSeries | None = None
     default_allowance: DefaultAllowance | None = None
+    content_backed_up_at_us: int | None = None
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.GetStatusResponse) -> "NodeStatus":
@@ -387,6 +391,7 @@ class NodeStatus:
             private_series=HeldSeries.from_message(message.private_series),
             growth=Growth.from_message(message.growth) if message.HasField("growth") else None,
             default_allowance=DefaultAllowance.from_message(message.default_allowance),
+            content_backed_up_at_us=optional(message, "content_backed_up_at_us"),
         )
 
 

@@ -35,7 +35,7 @@ from twinledger.node.resources import Resources
 from twinledger.node.segments.keeping import Segments
 from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.backup import BackupSender
-from twinledger.storage.content.copying import Folders
+from twinledger.storage.content.copying import Folders, last_backup_us
 from twinledger.v1 import operator_service_pb2 as pb
 
 _ROLES: Final = {
@@ -77,6 +77,9 @@ class OperatorService:
         response = self.status(with_writers=caller.record.role in LEDGER_READERS)
         with suppress(OSError):  # the field stays absent, which means that the node cannot tell
             response.holds_content = await asyncio.to_thread(lambda: self.content_folders.has_items)
+        backed_up_at_us = await asyncio.to_thread(last_backup_us, self.content_folders)
+        if backed_up_at_us is not None:
+            response.content_backed_up_at_us = backed_up_at_us
         return response
 
     def status(self, *, with_writers: bool = False) -> pb.GetStatusResponse:

@@ -30,6 +30,7 @@ from twinledger.storage.content.files import drop_saved_mark, make_folder, read_
 
 _NAME: Final = ".name"
 _RESTORED: Final = ".restored"
+_BACKED_UP: Final = ".backed-up"
 _ENTRIES: Final = "entries"
 """The list of a day's segments, which only grows while the day has any."""
 _UNFINISHED: Final = (".part", ".new")
@@ -104,6 +105,26 @@ def back_up(store: Folders, backup: Folders) -> int:
         if not _drop_destroyed(store, backup) and not has_missed:
             break
     return sum(1 for _ in _files(backup.keys))
+
+
+def note_backup(store: Folders, began_us: int) -> None:
+    """Records in a store when a backup began that is now complete.
+
+    Raises:
+        OSError: the disk refused.
+    """
+    durable.replace(store.keys / _BACKED_UP, b"%d\n" % began_us)
+
+
+def last_backup_us(store: Folders) -> int | None:
+    """Returns the time of `note_backup`; 0 if none can be read, None if the store is empty."""
+    try:
+        if not store.has_items:
+            return None
+        began_us = int((store.keys / _BACKED_UP).read_bytes())
+    except OSError, ValueError:
+        return 0
+    return max(0, min(began_us, platform.now_us()))
 
 
 def _encrypt_plain_keys(backup: Folders) -> None:

@@ -593,8 +593,8 @@ type GetStatusResponse struct {
 	ClockAheadUs int64 `protobuf:"varint,26,opt,name=clock_ahead_us,json=clockAheadUs,proto3" json:"clock_ahead_us,omitempty"`
 	// Whether clients should be sent to it, as its health service says; absent in release 1.0.0.
 	Ready *bool `protobuf:"varint,27,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
-	// When it last sent a whole backup; microseconds since 1970, 0 if it never did. Absent in release
-	// 1.0.0.
+	// When it last sent a whole backup of its chain; microseconds since 1970, 0 if it never did.
+	// Absent in release 1.0.0.
 	BackedUpAtUs *int64 `protobuf:"varint,28,opt,name=backed_up_at_us,json=backedUpAtUs,proto3,oneof" json:"backed_up_at_us,omitempty"`
 	// When the next open proposal expires; microseconds since 1970. Absent if none is open.
 	ProposalExpiresAtUs *int64 `protobuf:"varint,29,opt,name=proposal_expires_at_us,json=proposalExpiresAtUs,proto3,oneof" json:"proposal_expires_at_us,omitempty"`
@@ -614,9 +614,12 @@ type GetStatusResponse struct {
 	DefaultAllowance *DefaultAllowance `protobuf:"bytes,36,opt,name=default_allowance,json=defaultAllowance,proto3" json:"default_allowance,omitempty"`
 	// Whether it has private values, files or segments on its disk, which Backup does not send.
 	// Absent if it cannot tell, and before release 2.0.0.
-	HoldsContent  *bool `protobuf:"varint,37,opt,name=holds_content,json=holdsContent,proto3,oneof" json:"holds_content,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HoldsContent *bool `protobuf:"varint,37,opt,name=holds_content,json=holdsContent,proto3,oneof" json:"holds_content,omitempty"`
+	// When the last complete backup of those began; microseconds since 1970, 0 if there was none.
+	// Absent if it holds none, and before release 2.0.0.
+	ContentBackedUpAtUs *int64 `protobuf:"varint,38,opt,name=content_backed_up_at_us,json=contentBackedUpAtUs,proto3,oneof" json:"content_backed_up_at_us,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -906,6 +909,13 @@ func (x *GetStatusResponse) GetHoldsContent() bool {
 		return *x.HoldsContent
 	}
 	return false
+}
+
+func (x *GetStatusResponse) GetContentBackedUpAtUs() int64 {
+	if x != nil && x.ContentBackedUpAtUs != nil {
+		return *x.ContentBackedUpAtUs
+	}
+	return 0
 }
 
 // A node's own daily allowance for each member, and its counts since it started.
@@ -1595,7 +1605,7 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12$\n" +
 	"\x0evalid_until_us\x18\x02 \x01(\x03R\fvalidUntilUs\x12\x1b\n" +
 	"\tdays_left\x18\x03 \x01(\x05R\bdaysLeft\"\x12\n" +
-	"\x10GetStatusRequest\"\x81\r\n" +
+	"\x10GetStatusRequest\"\xd8\r\n" +
 	"\x11GetStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\tR\x06member\x12\x19\n" +
@@ -1635,7 +1645,8 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\x06growth\x18\" \x01(\v2\x15.twinledger.v1.GrowthR\x06growth\x12@\n" +
 	"\x0eprivate_series\x18# \x01(\v2\x19.twinledger.v1.HeldSeriesR\rprivateSeries\x12L\n" +
 	"\x11default_allowance\x18$ \x01(\v2\x1f.twinledger.v1.DefaultAllowanceR\x10defaultAllowance\x12(\n" +
-	"\rholds_content\x18% \x01(\bH\bR\fholdsContent\x88\x01\x01B\x13\n" +
+	"\rholds_content\x18% \x01(\bH\bR\fholdsContent\x88\x01\x01\x129\n" +
+	"\x17content_backed_up_at_us\x18& \x01(\x03H\tR\x13contentBackedUpAtUs\x88\x01\x01B\x13\n" +
 	"\x11_certified_heightB\x10\n" +
 	"\x0e_signed_heightB\b\n" +
 	"\x06_readyB\x12\n" +
@@ -1644,7 +1655,8 @@ const file_twinledger_v1_operator_service_proto_rawDesc = "" +
 	"\t_protocolB\x13\n" +
 	"\x11_pending_protocolB\x1a\n" +
 	"\x18_pending_protocol_heightB\x10\n" +
-	"\x0e_holds_content\"a\n" +
+	"\x0e_holds_contentB\x1a\n" +
+	"\x18_content_backed_up_at_us\"a\n" +
 	"\x10DefaultAllowance\x12\x1f\n" +
 	"\vdaily_bytes\x18\x01 \x01(\x04R\n" +
 	"dailyBytes\x12,\n" +

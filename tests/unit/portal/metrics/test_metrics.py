@@ -57,6 +57,7 @@ NODE = NodeStatus(
     ready=True,
     growth=GROWTH,
     backed_up_at_us=0,
+    content_backed_up_at_us=0,
     proposal_expires_at_us=1_700_000_000_000_000,
 )
 FULL = LedgerError(Code.DISK_FULL)
@@ -271,6 +272,7 @@ HEALTHY = {
     "twinledger_node_clock_ahead_seconds": "0x40",
     'twinledger_node_tls_certificate_left_seconds{node="a"}': "9000000x40",
     "twinledger_node_backup_timestamp_seconds": "-86400+0x40",
+    "twinledger_node_content_backup_timestamp_seconds": "-86400+0x40",
     "twinledger_opcua_last_gap_timestamp_seconds": "0x40",
     "twinledger_node_proposal_expiry_timestamp_seconds": "300000x40",
 }
@@ -306,6 +308,7 @@ TROUBLES = {
     "ConnectorProblem": {'twinledger_outbox_problems{code="OPCUA_UNAVAILABLE"}': "1x40"},
     "OpcuaGap": {"twinledger_opcua_last_gap_timestamp_seconds": "600x40"},
     "BackupOld": {"twinledger_node_backup_timestamp_seconds": "-200000+0x40"},
+    "ContentBackupOld": {"twinledger_node_content_backup_timestamp_seconds": "-200000+0x40"},
     "ProposalExpires": {"twinledger_node_proposal_expiry_timestamp_seconds": "90000x40"},
 }
 
