@@ -102,7 +102,6 @@ class Shortener:
             with suppress_codes(Code.NO_SUCH_POLICY_ENTRY):
                 await self._writer.commit(self._lifting(), None)
             raise
-        self._writer.planner.private_time_checks = None  # it remembers times that are erased
         if samples:
             write = await self._checked_write(samples)
             receipt = (await write.send())[-1]

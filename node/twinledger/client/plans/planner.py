@@ -24,6 +24,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.guards import check_operations
+from twinledger.client.sending.plain_values import SERIES
 from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.findings import Finding
@@ -226,10 +227,12 @@ class Planner:
         dry_run: bool = False,
         is_backlog: bool = False,
     ) -> list[Finding]:
-        """Returns the findings about times."""
+        """Returns the findings about times, and forgets those of the series that are erased."""
         findings, has_times = list[Finding](), False
         for each in operations:
             kind = each.WhichOneof("kind")
+            if kind == "erase_series" and not dry_run:
+                self._forget_erased(each)
             has_times |= kind != "update_twin" or each.update_twin.HasField("observed_at_us")
         findings += doubts.doubts(operations, self._session.time.now_us if has_times else 0)
         if has_times:
@@ -238,6 +241,13 @@ class Planner:
             )
             findings += late.values()
         return findings
+
+    def _forget_erased(self, operation: Operation) -> None:
+        """An erased sample's time is free again. If the erasure fails, the checks read it anew."""
+        if self.private_time_checks:
+            erasure = operation.erase_series
+            parts = [(erasure.twin_id, SERIES + series) for series in erasure.series]
+            self.private_time_checks.forget_parts(parts)
 
     async def consequences(
         self,

@@ -1,18 +1,20 @@
 """An owner shortens the retention of samples that are recorded, and no young sample is lost."""
 
 import asyncio
+import warnings
 from datetime import timedelta
 
 import pytest
 
-from tests.integration.segments.writing.looking import INSURER, refused, values
+from tests.integration.segments.writing.looking import BOTH, INSURER, refused, values
 from tests.support.cli.commands import invoke
 from tests.support.cli.user import User
-from twinledger.client import Code, LedgerError, Permission
+from twinledger.client import Code, LedgerError, Permission, operations
 from twinledger.client.correcting import shortening
 from twinledger.client.internal.writing import PrivateWrite
 from twinledger.connectors import Outbox, Reading
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.limits import SECOND_US
 
 GATEWAY = "clinic/gateway"
 
@@ -139,6 +141,36 @@ def test_a_shortening_that_is_overtaken_erases_nothing_and_lets_writers_in_again
         clinic.twins.shorten(aged, "pulse", "30d", copy)
     clinic.twins.record(aged, {"pulse": [(site.now, 61)]})
     assert (values(clinic, aged), copy.exists()) == ([77, 60, 61], False)
+
+
+def test_a_shortening_that_could_outlast_its_denial_erases_nothing(
+    clinic, aged, copy, while_closed, monkeypatch
+):
+    late_us = clinic.now_us + 31 * 60 * SECOND_US
+    while_closed(lambda: monkeypatch.setattr(shortening.Shortener, "_now_us", late_us))
+    with refused(Code.TOO_LARGE, "took too long, and nothing was erased"):
+        clinic.twins.shorten(aged, "pulse", "30d", copy)
+    assert (values(clinic, aged), copy.exists()) == ([77, 60], False)
+    assert clinic.access.policy(aged).rules == ()
+
+
+@pytest.mark.parametrize("eraser", ["content.erase", "submit", "submit_many"])
+def test_the_time_of_a_sample_that_this_client_erased_is_not_reported_as_taken(
+    site, clinic, twin, eraser
+):
+    time, erasure = site.now - timedelta(2), operations.erase_series(twin, ["pulse"])
+    clinic.twins.record(twin, {"pulse": [(time, 60)]}, readers=INSURER)
+    match eraser:
+        case "content.erase":
+            clinic.content.erase(twin, "telemetry/pulse")
+        case "submit":
+            clinic.submit(erasure)
+        case "submit_many":
+            list(clinic.submit_many([erasure]))
+    clinic.submit(operations.bind_series(twin, ["pulse"], BOTH, reopens=True))
+    with warnings.catch_warnings(action="error"):
+        clinic.twins.record(twin, {"pulse": [(time, 61)]})
+    assert values(clinic, twin) == [61]
 
 
 def test_a_shortening_lifts_no_denial_of_the_owner(clinic, aged, copy):
