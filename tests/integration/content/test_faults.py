@@ -31,7 +31,7 @@ from tests.integration.content.holders import (
 )
 from tests.support.storage.disks import fill, small_disk
 from tests.support.storage.items import files_in, flip
-from twinledger.client import Code, LedgerError
+from twinledger.client import Code, LedgerError, connect_sync
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import from_rpc
 from twinledger.credentials.channels import open_channel
@@ -106,6 +106,19 @@ def test_staging_with_too_few_copies_names_the_holder_and_commits_nothing(holder
     assert refused.value.code is Code.HOLDER_REFUSED
     with holders.client(AUTHOR) as author:
         assert author.content.find(twin_id) == []
+
+
+def test_staging_while_the_own_node_is_down_says_that_no_other_node_will_do(holders):
+    twin_id, layout = holders.new_twin(), holders.devnet.layout
+    identity = layout.identity(f"{AUTHOR}/admin")
+    with connect_sync(profile=layout.profile, identity=identity) as author:
+        holders.kill(AUTHOR)
+        until(author.linearize)
+        with pytest.raises(LedgerError, match="go only to your own member's node") as refused:
+            author.content.set(twin_id, {"price": 4217}, readers=readers(READER), timeout_seconds=5)
+        assert refused.value.code is Code.CONNECTION_LOST
+        assert author.content.find(twin_id) == []
+    assert holders.items(READER, twin_id) == []
 
 
 def test_a_transfer_that_a_partition_cuts_is_finished_afterwards(holders):
