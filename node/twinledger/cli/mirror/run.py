@@ -181,33 +181,22 @@ def run(
     A variable such as TWINLEDGER_MIRROR__TLS_KEY, with two underscores, stands in for an option.
     """
     require_known_variables()
-    if probes is not None and not names.is_address(probes):
-        raise LedgerError(Code.CONFIG_INVALID, "--probes is HOST:PORT, such as 0.0.0.0:7481")
-    logins = logins or files.folder / LOGINS_FILE
-    public = None if public_url is None else PublicUrl.parse(public_url)
+    probes_address = _probes_address(probes)
     settings = Settings(
         listen,
-        logins,
+        logins or files.folder / LOGINS_FILE,
         tls_certificate,
         tls_key,
         require_login,
         allow_origin,
-        public_url=public,
+        public_url=None if public_url is None else PublicUrl.parse(public_url),
         sso=sso,
         is_open=is_open,
     )
-    if not platform.is_linux() and (public or not settings.host.is_loopback):
-        raise production_refused("mirror")
+    _require_linux_if_reachable(settings)
     source = source_of(connection)
-    if not sign and (keys or allow_admin_key):
-        raise LedgerError(Code.CONFIG_INVALID, "--keys and --allow-admin-key need --sign")
-    signing = _keys(connection, files, keys, allow_admin_key) if sign else None
-    if signing and not signing.is_trial:
-        settings = replace(settings, require_login=True)
-    if settings.is_local and _follows_open_devnet(connection):
-        settings = replace(settings, is_open=True)
-    if connection.target.devnet and settings.is_local:
-        settings = replace(settings, owner_token=owner.token_in(files.folder))
+    signing = _signing_keys(connection, files, sign, keys, allow_admin_key)
+    settings = _with_login_rule(settings, connection, files, signing)
     if sign:  # imports keep notes, and a service or a container has no home to write to
         os.environ.setdefault("XDG_STATE_HOME", str(files.folder))
     from twinledger.cli.mirror.iceberg import lake_settings
@@ -215,15 +204,48 @@ def run(
 
     tables = lake_settings(files.folder, lake, lake_every, sql_keep)
     configure_logs(source.identity.name, "info", hides_error_texts=True)
-    address = names.host_and_port(probes) if probes else None
-    announce = partial(_announce, settings, files.folder)
-    arguments = source, files.folder, files.database, settings, announce, address
-    access_file = access_log or (files.folder / ACCESS_FILE if sign else None)
-    run_mirror = partial(running.run, webhooks_file=webhooks, access_file=access_file)
-    run_mirror = partial(run_mirror, copies_when_behind=copy_when_behind, lake=tables)
-    if series_quota_mib is not None:
-        run_mirror = partial(run_mirror, series_quota_bytes=series_quota_mib << 20)
-    asyncio.run(run_mirror(*arguments, sends_triggers=not no_triggers, keys=signing))
+    mirror = running.run(
+        source,
+        files.folder,
+        files.database,
+        settings,
+        partial(_announce, settings, files.folder),
+        probes_address,
+        sends_triggers=not no_triggers,
+        copies_when_behind=copy_when_behind,
+        keys=signing,
+        webhooks_file=webhooks,
+        access_file=access_log or (files.folder / ACCESS_FILE if sign else None),
+        lake=tables,
+        series_quota_bytes=None if series_quota_mib is None else series_quota_mib << 20,
+    )
+    asyncio.run(mirror)
+
+
+def _probes_address(probes: str | None) -> tuple[str, int] | None:
+    if probes is None:
+        return None
+    if not names.is_address(probes):
+        raise LedgerError(Code.CONFIG_INVALID, "--probes is HOST:PORT, such as 0.0.0.0:7481")
+    return names.host_and_port(probes)
+
+
+def _require_linux_if_reachable(settings: Settings) -> None:
+    if not platform.is_linux() and (settings.public_url or not settings.host.is_loopback):
+        raise production_refused("mirror")
+
+
+def _with_login_rule(
+    settings: Settings, connection: Connection, files: Files, signing: Keys | None
+) -> Settings:
+    """Closes a mirror that signs with real keys, and lets a devnet's owner in."""
+    if signing and not signing.is_trial:
+        settings = replace(settings, require_login=True)
+    if settings.is_local and _follows_open_devnet(connection):
+        settings = replace(settings, is_open=True)
+    if connection.target.devnet and settings.is_local:
+        settings = replace(settings, owner_token=owner.token_in(files.folder))
+    return settings
 
 
 def _follows_open_devnet(connection: Connection) -> bool:
@@ -239,9 +261,14 @@ def _follows_open_devnet(connection: Connection) -> bool:
     return folder is not None and Layout.load(folder).chain_id == connection.target.trusted.chain_id
 
 
-def _keys(
-    connection: Connection, files: Files, folder: Path | None, admins: tuple[str, ...]
-) -> Keys:
+def _signing_keys(
+    connection: Connection, files: Files, sign: bool, folder: Path | None, admins: tuple[str, ...]
+) -> Keys | None:
+    """Returns the keys with which the mirror signs; None without --sign."""
+    if not sign:
+        if folder or admins:
+            raise LedgerError(Code.CONFIG_INVALID, "--keys and --allow-admin-key need --sign")
+        return None
     member, devnet = source_of(connection).identity.member, connection.target.devnet
     if devnet and folder is None:
         return Keys(devnet.path / DEFAULT_FOLDER, member, is_trial=True)
