@@ -34,11 +34,15 @@ _POLL_SECONDS: Final = 0.05
 
 @dataclass(frozen=True, slots=True)
 class MirrorReader:
-    """A mirror's database and lake, as one identity may read it."""
+    """A mirror's database and lake, as one identity may read it.
+
+    `must_be_whole` is as in `View`.
+    """
 
     database: Database
     identity: IdentityName
     lake: Lake
+    must_be_whole: bool = False
 
     def ask[**Arguments, Answer](
         self,
@@ -56,7 +60,7 @@ class MirrorReader:
                 opening = partial(self._open_lake, stack)
                 access = LakeAccess(member, opening, not missing_library(), self.lake.folder.parent)
                 view = View.open(snapshot, self.identity, view.visibility.time_us, access)
-            answer = query(view, *args, **kwargs)
+            answer = query(replace(view, must_be_whole=self.must_be_whole), *args, **kwargs)
         if not wants_json():  # there they are a part of the answer
             warn(findings("ANSWER_INCOMPLETE", getattr(answer, "warnings", ())))
         return answer
@@ -87,7 +91,9 @@ class MirrorReader:
 
 
 @contextmanager
-def mirror_reader(connection: Connection, files: Files) -> Iterator[MirrorReader]:
+def mirror_reader(
+    connection: Connection, files: Files, *, must_be_whole: bool = False
+) -> Iterator[MirrorReader]:
     """Waits for the mirror to catch up, and yields a reader with the user's identity."""
     identity = connection.target.identity
     if identity is None:
@@ -96,7 +102,7 @@ def mirror_reader(connection: Connection, files: Files) -> Iterator[MirrorReader
         _require_mirror(database, files, connection)
         print_warnings(_await_mirror(database, files, connection))
         with closing(Lake(database, files.folder)) as lake:
-            yield MirrorReader(database, IdentityName(identity.name), lake)
+            yield MirrorReader(database, IdentityName(identity.name), lake, must_be_whole)
 
 
 def _require_mirror(database: Database, files: Files, connection: Connection) -> None:

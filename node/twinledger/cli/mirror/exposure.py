@@ -11,6 +11,7 @@ from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.options import partial_option
 from twinledger.cli.shell.output import (
     print_json,
     print_sentence,
@@ -73,8 +74,11 @@ twinledger alarm time maker/cold --group-by custodian --devnet D
     help="Add up the times of each custodian or owner apart.",
 )
 @_period_options
+@partial_option
 @mirror_options
-def time(rule: str, connection: Connection, files: Files, **wanted: Any) -> None:
+def time(
+    rule: str, connection: Connection, files: Files, *, is_partial: bool, **wanted: Any
+) -> None:
     """Adds up for how long the condition of a RULE held, for each twin that it binds.
 
     It goes by the corrected readings and their own times, and counts episodes that are too short
@@ -82,7 +86,7 @@ def time(rule: str, connection: Connection, files: Files, **wanted: Any) -> None
     Asked by custodian or owner, it splits an episode where the twin changed hands.
     """
     wanted["holding"] = Holding.of(*map(wanted.pop, ("held_by", "owned_by", "group_by")))
-    with mirror_reader(connection, files) as mirror:
+    with mirror_reader(connection, files, must_be_whole=not is_partial) as mirror:
         mirror.await_alarms()
         answer = mirror.ask(exposure.time_out_of_range, _full_name(mirror, rule), **wanted)
     if wants_json():

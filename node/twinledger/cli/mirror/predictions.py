@@ -11,6 +11,7 @@ from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.shell.options import partial_option
 from twinledger.cli.shell.output import (
     print_answer,
     print_fields,
@@ -64,13 +65,16 @@ def list_predictors(twin_id: str, connection: Connection, files: Files) -> None:
     metavar="N",
     help="Score only so many of the newest predictions.",
 )
+@partial_option
 @mirror_options
-def score(predictor: str, limit: int, connection: Connection, files: Files) -> None:
+def score(
+    predictor: str, limit: int, connection: Connection, files: Files, *, is_partial: bool
+) -> None:
     """Shows how well a predictor has done.
 
     Only outcomes that reached the ledger after their prediction count; the others are hindsight.
     """
-    with mirror_reader(connection, files) as mirror:
+    with mirror_reader(connection, files, must_be_whole=not is_partial) as mirror:
         card = mirror.ask(queries.score, predictor, limit=limit)
     if wants_json():
         print_json(card)
@@ -79,7 +83,7 @@ def score(predictor: str, limit: int, connection: Connection, files: Files) -> N
     warnings = {
         "you may not read what happened, so nothing is compared.": not card.readable,
         f"{card.skipped:,} left out: with other terms, or not valid.": card.skipped,
-        "older predictions, or samples of pruned blocks, are left out.": not card.complete,
+        "older predictions, or some samples, are left out.": not card.complete,
     }
     print_warnings(text for text, applies in warnings.items() if applies)
 

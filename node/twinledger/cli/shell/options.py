@@ -67,7 +67,7 @@ partial_option = click.option(
     "--partial",
     "is_partial",
     is_flag=True,
-    help="Go on although some samples of a private series are left out, and say which.",
+    help="Go on although some samples are left out, and say which.",
 )
 expected_version_option = rare_option(
     "--expected-version",

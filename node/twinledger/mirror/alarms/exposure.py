@@ -40,6 +40,7 @@ _SLICES: Final = 10
 _SLICED_MAX: Final = 200
 _NAMED_MAX: Final = 5
 _UNDER_WAY: Final = "the mirror is still working on the readings"
+_ENDED: Final = "the rule has ended"
 _NEAR: Final = f"""FROM episodes WHERE {OF_LAYER} AND start_us >= coalesce(
     (SELECT max(start_us) FROM episodes WHERE {OF_LAYER} AND start_us <= ?), 0)
     AND coalesce(end_us, {END_US}) > ? AND start_us < ?"""
@@ -95,8 +96,8 @@ def time_out_of_range(
     With a `holding`, an episode that lasts across a hand-over or sale is split there.
 
     Raises:
-        LedgerError: INVALID_RULE, UNKNOWN_RULE, TWIN_NOT_FOUND, BAD_REQUEST, BAD_CURSOR or
-            ANSWER_TOO_LARGE.
+        LedgerError: INVALID_RULE, UNKNOWN_RULE, TWIN_NOT_FOUND, BAD_REQUEST, BAD_CURSOR,
+            ANSWER_TOO_LARGE or ANSWER_INCOMPLETE.
     """
     check_limit(limit)
     paging = Paging.resume(
@@ -243,7 +244,7 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
         for stale in track.backlog:
             it.blind += [(stale.from_us, END_US if stale.column else stale.to_us, _UNDER_WAY)]
         until_us = block_time_us(view, track.until_height) if track.until_height else END_US
-        it.blind += [(until_us, END_US, "the rule has ended")] * bool(track.until_height)
+        it.blind += [(until_us, END_US, _ENDED)] * bool(track.until_height)
         if inputs.condition.has_samples:
             it.cut_us = min(until_us, inputs.end_us)
         for source in inputs.sources if it.store.is_private else ():
@@ -303,6 +304,8 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
     refuse_when_late(view.connection)
     period = it.period
     reasons = {reason for *ends, reason in it.blind if period.within(Period(*ends))}
+    for reason in sorted(reasons - {_ENDED, _UNDER_WAY}):
+        _refuse_partial(view, it, reason)
     has_samples, sums = bool(it.inputs and it.inputs.condition.has_samples), []
     if has_samples and not it.times_us and not reasons:
         reasons.add("the period has no readings")
@@ -319,6 +322,8 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
             for state, reason, number, sum_us, first_us, last_us, ended, gaps_us in all_rows(
                 it.store.connection, query, *it.near(part, as_recorded=as_recorded)
             ):
+                if state == State.UNKNOWN and not as_recorded:
+                    _refuse_partial(view, it, reason)
                 if state != State.HELD:
                     reasons.update([] if as_recorded else [reason])
                     continue
@@ -335,6 +340,13 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
         *(min(it.times_us, default=None), max(it.times_us, default=None), tuple(sorted(reasons))),
         it.member,
     )
+
+
+def _refuse_partial(view: View, subject: _Subject, reason: str) -> None:
+    """Raises ANSWER_INCOMPLETE for readings that count and are left out, unless that is wanted."""
+    if view.must_be_whole:
+        detail = f"a part of the period of {subject.track.twin_id} is not checked, since {reason}"
+        raise LedgerError(Code.ANSWER_INCOMPLETE, detail)
 
 
 def _spell(subject: _Subject, it: Episode, clear: Period) -> Spell:

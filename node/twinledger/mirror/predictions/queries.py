@@ -22,6 +22,7 @@ from twinledger.mirror.predictions.outcomes import Outcomes
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series import past_values, units
+from twinledger.mirror.reading.series.arrivals import missing_in
 from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.sql.old_samples import (
@@ -38,7 +39,7 @@ from twinledger.predictions.form import (
     PredictionKind,
 )
 from twinledger.predictions.scoring import AnomalyScore, ComparedPoint, Recorded
-from twinledger.proofs.series.gaps import merged
+from twinledger.proofs.series.gaps import merged, refuse_figures
 
 PREDICTORS_MAX: Final = 100
 PREDICTIONS_MAX: Final = 500
@@ -112,7 +113,7 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, NO_PREDICTION, UNIT_MISMATCH; ANSWER_TOO_LARGE if they span
-            too many samples.
+            too many samples; ANSWER_INCOMPLETE if outcomes are left out, and it must be whole.
     """
     check_limit(limit, PREDICTIONS_MAX)
     twin = view.twin(predictor)
@@ -140,6 +141,10 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
     names = filter(None, (target.series, target.events))
     gaps = [Outcomes(view, target.twin_id, each).gaps(_period(stored)) for each in names]
     readable = None not in gaps
+    all_gaps = merged(gap for own in gaps for gap in own or ())
+    if view.must_be_whole and readable:
+        refuse_figures(all_gaps, f"the outcomes of {target.twin_id}")
+        missing_in(view, _period(stored), target.twin_id)
     every = [point for each in compared.values() for point in each]
     return Scorecard(
         predictor,
@@ -153,7 +158,7 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
         scoring.score_forecasts(every) if is_forecast else None,
         None if is_forecast else _anomalies(view, stored, readable=readable),
         _points(stored, every),
-        merged(gap for each in gaps for gap in each or ()),
+        all_gaps,
     )
 
 

@@ -283,6 +283,15 @@ AllColumns = Annotated[
     bool, Query(description="Add to a file the columns that it leaves out by default.")
 ]
 After = Annotated[str | None, Query(description="Where to continue; `next` has it filled in.")]
+Partial = Annotated[
+    bool,
+    Query(
+        alias="partial",
+        description="Answer although a segment of a private series has not arrived, the mirror"
+        " lacks blocks of the period, or a figure lacks samples that are erased, expired or for"
+        " other readers. `gaps` and `warnings` then say what is left out.",
+    ),
+]
 Limit = Annotated[int, Query(ge=1, description="The most entries.")]
 HeldBy = Annotated[
     str | None,

@@ -1,5 +1,6 @@
 """Routes for rules that act on twins, and for alarms. Only transactions change either."""
 
+from dataclasses import replace
 from typing import Annotated, Final
 
 from fastapi import APIRouter, Depends, Path, Query, Request, Response
@@ -28,6 +29,7 @@ from twinledger.portal.api.dependencies import (
     HeldBy,
     Limit,
     OwnedBy,
+    Partial,
     Since,
     To,
     TwinId,
@@ -182,6 +184,7 @@ async def get_time_out_of_range(
     held_by: HeldBy = None,
     owned_by: OwnedBy = None,
     group_by: GroupBy = None,
+    is_partial: Partial = False,
 ) -> Response:
     """Returns for how long a `when` held in a period: for all its twins, and for each.
 
@@ -189,7 +192,7 @@ async def get_time_out_of_range(
     `held_by`, `owned_by` or `group_by`, an episode is split where the twin changed hands.
     """
     await coverage.wait(asker.mirror, asker.identity)
-    answer = await asker.ask(
+    answer = await replace(asker, must_be_whole=not is_partial).ask(
         exposure.time_out_of_range,
         f"{member}/{name}",
         twin_id=twin,

@@ -52,6 +52,7 @@ from twinledger.portal.api.dependencies import (
     GroupBy,
     HeldBy,
     OwnedBy,
+    Partial,
     To,
     TwinId,
     ValuePath,
@@ -114,17 +115,6 @@ Zone = Annotated[
 Unit = Annotated[
     str | None,
     Query(description="Convert the figures to this unit of DTDL, such as `kilowatt` or `kW`."),
-]
-
-
-_Partial = Annotated[
-    bool,
-    Query(
-        alias="partial",
-        description="Answer although a segment of a private series has not arrived, the mirror"
-        " lacks blocks of the period, or a figure lacks samples that are erased, expired or for"
-        " other readers. `gaps` and `warnings` then say what is left out.",
-    ),
 ]
 
 
@@ -229,7 +219,7 @@ async def list_samples(
     counter_kind: _CounterKind = None,
     order: _Order = "time",
     at: At = None,
-    is_partial: _Partial = False,
+    is_partial: Partial = False,
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""
     from_us, to_us = _period(start, to, tz)
@@ -312,7 +302,7 @@ async def list_corrections(
     start: From = None,
     to: To = None,
     at: At = None,
-    is_partial: _Partial = False,
+    is_partial: Partial = False,
 ) -> Response:
     """Returns the samples that were replaced or withdrawn, the newest correction first.
 
@@ -367,7 +357,7 @@ async def get_totals(
     tz: Zone = None,
     held_by: HeldBy = None,
     owned_by: OwnedBy = None,
-    is_partial: _Partial = False,
+    is_partial: Partial = False,
 ) -> Response:
     """Returns count, minimum, maximum, sum and mean of a series over whole hours.
 
@@ -458,7 +448,7 @@ async def rank_twins(
     all_columns: AllColumns = False,
     form: Format = "json",
     at: At = None,
-    is_partial: _Partial = False,
+    is_partial: Partial = False,
 ) -> Response:
     """Returns the twins with the greatest figure in a period, and who reported their values."""
     where, warnings = asker.where, list[str]()

@@ -1,5 +1,7 @@
 """What readers get of episodes and their alarms, by their rights."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.support.execution.ruling import MODEL, adopted, definition
@@ -129,6 +131,20 @@ def test_who_may_read_only_the_event_gets_no_figure(public):
     answer = ask(public, exposure.time_out_of_range, RULE, identity=GUEST)
     assert (answer.held_us, answer.complete) == (0, False)
     assert "is not known" in answer.summary
+
+
+def whole_time(view, **period):
+    return exposure.time_out_of_range(replace(view, must_be_whole=True), RULE, **period)
+
+
+def test_time_out_of_range_is_refused_over_readings_that_the_asker_lacks(private):
+    private.adopt()
+    let_guest_read(private, "")
+    private.send(spell(0, 20, 12.25))
+    with pytest.raises(LedgerError, match=r"ANSWER_INCOMPLETE.*box.*are private.*--partial"):
+        ask(private, whole_time, identity=GUEST)
+    assert ask(private, whole_time).held_us == 20 * MINUTE_US
+    assert not ask(private, whole_time, from_us=at(100), to_us=at(200)).complete  # no readings
 
 
 def test_who_is_no_reader_gets_the_same_warning_with_and_without_a_private_alarm(private):

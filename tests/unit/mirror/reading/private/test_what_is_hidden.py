@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.execution.chain import key_proof, signer
 from tests.support.ledger.refusals import refused
+from tests.support.twins.predictions import forecast
 from tests.unit.mirror.reading.private.tanks import BOTH, OWN, T0, Site, where
 from twinledger.cli.mirror.asking import MirrorReader
 from twinledger.client import Cursor
@@ -15,6 +16,7 @@ from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.lake import snapshot
+from twinledger.mirror.predictions.queries import score
 from twinledger.mirror.reading import details, facets, twins
 from twinledger.mirror.reading.holding import Holding
 from twinledger.mirror.reading.series import (
@@ -213,6 +215,18 @@ def test_a_figure_over_a_gap_is_refused_and_a_list_is_not(site, kind):
         assert not site.ask(whole(question), *args, from_us=later_us, **options).gaps
     page = site.ask(whole(samples.page), "vat", "level", by=OTHER)
     assert ([sample.value for sample in page.items], kinds(page)) == ([20, 30], [kind])
+
+
+@pytest.mark.parametrize("kind", ["private", "erased", "expired"])
+def test_a_score_over_a_gap_is_refused(site, kind):
+    later_us = lose_first_reading(site, kind)
+    made = forecast({T0: 1.0, later_us: 20.0}, twin="vat")
+    value = replace(made, target=replace(made.target, series="level")).to_value()
+    site.run(op.create_twin("seer", set={"prediction": value}))
+    site.kept.catch_up()
+    with refused(Code.ANSWER_INCOMPLETE):
+        site.ask(whole(score), "seer", by=OTHER)
+    assert kinds(site.ask(score, "seer", by=OTHER)) == [kind]
 
 
 def test_a_wholly_private_twin_is_unranked_but_fails_its_members_figures(site):
