@@ -75,6 +75,7 @@ class TwinEntry:
         units: The units that the file states, by path.
         texts: By path, the cells whose values are usually spelled otherwise, such as ``2.50``.
         has_stored_model: Whether `model` is as a ledger stores it, and so never a short name.
+        is_archived: Whether it comes from an archive, so that nobody has typed its id.
     """
 
     position: Position
@@ -88,6 +89,7 @@ class TwinEntry:
     units: Mapping[str, Units] = field(default_factory=dict)
     texts: Mapping[str, str] = field(default_factory=dict)
     has_stored_model: bool = False
+    is_archived: bool = False
 
 
 class RelationshipEntry(NamedTuple):

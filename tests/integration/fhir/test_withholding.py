@@ -128,6 +128,21 @@ def test_a_bare_operation_gives_results_to_a_further_member_only_if_it_is_declar
     assert "member:insurer" in ledger.content.find(twin_id, path)[0].readers
 
 
+@pytest.mark.filterwarnings("ignore:.*is asked", "ignore:It can be executed only while")
+def test_an_approval_shares_no_label_that_arrived_while_it_waited(site, clinic):
+    clinic.load(observation())
+    ledger, twin_id = clinic.ledger, clinic.twins()["p1"].id
+    approval = ledger.approvals.ask_for(
+        lambda: ledger.content.share(twin_id, "file/results", INSURER),
+        reason="a claim",
+        approvers=INSURER,
+    )
+    clinic.load(observation("o2", 62, meta=labelled("R"), effectiveDateTime=NINE))
+    with pytest.raises(LedgerError, match="VERSION_MISMATCH"):
+        site.client("insurer").approvals.approve(approval.number)
+    assert "member:insurer" not in ledger.content.find(twin_id, "file/results")[0].readers
+
+
 def test_a_patients_narrative_keeps_only_its_own_file_back(clinic):
     clinic.load(patient(text=NARRATIVE), observation())
     content, twin_id = clinic.ledger.content, clinic.twins()["p1"].id

@@ -116,6 +116,20 @@ def test_a_property_that_is_private_on_another_twin_needs_public(site, table, me
     assert imports.plan(file, id="Tag", skip_refused=True, public=True).new.twins == 1
 
 
+def test_a_table_in_the_shape_of_an_export_is_checked_too(site, table):
+    file = table("id,model,owner,retired,successor,recipe", "vat1x,,writer,false,,SECRET")
+    with pytest.raises(LedgerError, match="recipe is private on writer-1"):
+        site.client("writer/admin").imports.load(file)
+
+
+def test_an_archive_may_have_a_name_that_is_private_elsewhere(site, tmp_path):
+    with testing.TestLedger(["writer"]) as source:
+        source.client().twins.create("cookbook", set={"recipe": "soup"})
+        profile = "--profile", str(source.profile_file())
+        assert invoke("export", str(tmp_path / "all.zip"), *profile).exit_code == 0
+    assert site.client("writer/admin").imports.plan(tmp_path / "all.zip").new.twins == 1
+
+
 def test_a_name_that_the_same_import_makes_private_needs_public(site, table):
     client = site.client("modeller/admin")
     client.twins.create("drum-9", model="Drum")

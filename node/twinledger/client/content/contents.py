@@ -605,6 +605,7 @@ async def sharing(
         share_narratives=share_narratives,
         seconds=seconds,
     )
+    fhir_guards.pin_version(selection.twin, transactions[0][0])
     return transactions
 
 

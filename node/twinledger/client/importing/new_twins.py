@@ -46,8 +46,13 @@ async def doubtful_twins(
     if choices.public:
         return {}
     staging = comparison.staging
-    public_series = [*_public_series(comparison, new_twins)]
-    public = [*public_series, *_properties(new_twins)]
+    typed_twins = {
+        twin_id: entries
+        for twin_id, entries in new_twins.items()
+        if not entries or not all(entry.is_archived for entry in entries)
+    }
+    public_series = [*_public_series(comparison, typed_twins)]
+    public = [*public_series, *_properties(typed_twins)]
     names = (name for _, name in public)
     private = await find_private_names(session, names, staging.private, timeout_seconds)
     doubts: dict[str, Doubt] = {}
@@ -62,10 +67,10 @@ async def doubtful_twins(
 
 
 def _public_series(comparison: Comparison, twin_ids: Collection[str]) -> Iterator[tuple[str, str]]:
-    """Yields twins and names. A ledger's export has no typed ids, so its series are left out."""
+    """Yields twins and names."""
     staging = comparison.staging
     for key, series in staging.series.items():
-        if series.twin_id in twin_ids and not (series.is_from_ledger or key in staging.private):
+        if series.twin_id in twin_ids and key not in staging.private:
             yield key
 
 
@@ -73,5 +78,4 @@ def _properties(twins: Mapping[str, Sequence[TwinEntry]]) -> Iterator[tuple[str,
     """Does the same for properties."""
     for twin_id, entries in twins.items():
         for entry in entries:
-            if not entry.has_stored_model:
-                yield from ((twin_id, name) for name in (*entry.reported, *entry.desired))
+            yield from ((twin_id, name) for name in (*entry.reported, *entry.desired))

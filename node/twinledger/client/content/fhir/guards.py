@@ -29,6 +29,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of
 from twinledger.twins.operations.share_exposure import FHIR_TWIN_ID
+from twinledger.v1.operation_pb2 import Operation
 
 _SERIES_ALONE: Final = (
     "this twin's own Observations stay in its files, and can fill the series again"
@@ -87,6 +88,12 @@ async def check_sharing(
         has_narratives = shares_files and not share_narratives and _has_narratives(dossier, folder)
         if (withheld := sorted(labels.difference(share_labels))) or has_narratives:
             raise _sharing_error(f"{folder} of {twin.id}", withheld, has_narratives)
+
+
+def pin_version(twin: Twin, first: Operation) -> None:
+    """Makes a share fail if resources arrive after its check, as while it waits for approval."""
+    if FHIR_TWIN_ID.fullmatch(twin.id) and first.HasField("share_content"):
+        first.share_content.expected_version = twin.version
 
 
 def declaring_checked(twin_id: str) -> AbstractContextManager[None]:
