@@ -41,7 +41,9 @@ from twinledger.inputs.fitting import Slot
 from twinledger.inputs.positions import degrees_of, may_hold_position
 from twinledger.ledger.canonical import Timestamp, decode
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.untrusted import first_few
 
 LEDGER: Final = "the ledger"
 """The subject of problems that hold up all readings."""
@@ -190,7 +192,19 @@ class RowCourier(Courier):
                 self._problems.report(subject, LedgerError(Code.TIME_DOUBTFUL, text))
 
     async def _give_up(self, load: Load, rejection: Rejected) -> None:
-        await self._reject(_rows(load), rejection, is_violation(times_of(load), rejection))
+        reason = self._with_unlisted_names(load, rejection)
+        await self._reject(_rows(load), reason, is_violation(times_of(load), rejection))
+
+    def _with_unlisted_names(self, load: Load, rejection: Rejected) -> LedgerError:
+        """Adds the entries that `public` lacks. A node names only the first new part of a path."""
+        if rejection.code is not Code.PROPERTY_IS_PRIVATE:
+            return rejection
+        names = {name for piece in load if isinstance(piece, Change) for name in piece.names}
+        unlisted = sorted(map(path_name, names - self._declared))
+        if not unlisted:
+            return rejection
+        detail = f"{rejection.detail}; the option public does not list {first_few(unlisted)}"
+        return LedgerError(rejection.code, detail, fields=rejection.fields)
 
     async def _reject(self, rows: Sequence[Row], error: LedgerError, by_rule: bool = False) -> None:
         await self._set_aside(rows, error)
@@ -306,8 +320,8 @@ def _loads(
     for row in _in_order_of_time(rest) if unless_late else rest:
         operation = row.operation(unless_late=unless_late)
         subject = "" if row.kind == Kind.ANSWER else row.subject  # each answer stands on its own
-        path = row.name if row.kind == Kind.PROPERTY else ""
-        change = Change([operation], row, subject, path=path)
+        names = row.public_names if row.kind == Kind.PROPERTY else ()
+        change = Change([operation], row, subject, names=names)
         items.append((str(row.id), Cost.of(operation, limits), change))
     yield from Room.of(limits, per_block=PER_BLOCK).pack(items)
 

@@ -38,6 +38,7 @@ from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.ledger.escapes import path_name
+from twinledger.ledger.untrusted import first_few
 from twinledger.proofs.wording.phrases import plural
 
 MARKS_MAX: Final = 200_000
@@ -119,7 +120,8 @@ class Outbox:
                 the first edition see them all. That is much slower.
             public: The names of the series and properties that every member may see even if they
                 are new on a twin with private data, or a private property has or had the name.
-                Any other such reading is set aside. True is refused.
+                Any other such reading is set aside. For a property that is an object, list each
+                field, as in `status/battery`. True is refused.
             readers: Make the series private, as in `Twins.record`. It then takes no properties. A
                 reading that was put as private stays so, however the file is opened later.
             keep: As in `Twins.record`.
@@ -317,9 +319,11 @@ class Outbox:
         if message.public is None:
             return items
         for row, privacy in zip(items.rows, items.readers, strict=True):
-            may_be_public = row.name in self._declared or path_name(row.name) in message.public
-            if privacy is None and not may_be_public:
-                detail = f"it had readers when it was set aside, and {row.name} would be public"
+            if privacy is not None or path_name(row.name) in message.public:
+                continue
+            if unlisted := [name for name in row.public_names if name not in self._declared]:
+                names = first_few(unlisted)
+                detail = f"it had readers when it was set aside, and {names} would be public"
                 refusal = LedgerError(Code.CONFIG_INVALID, detail, next_step=_HOW_TO_STAY_PRIVATE)
                 self.problems.report(message.source, refusal)
                 return Items(unusable=[replace(message, error=refusal)])

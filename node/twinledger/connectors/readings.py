@@ -1,7 +1,7 @@
 """The things that a connector puts into an outbox, and the rows in which they wait."""
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import lru_cache
@@ -13,8 +13,8 @@ from twinledger.client import Value, operations
 from twinledger.client.internal.writing import Keep, Privacy, from_message, sample_of, to_message
 from twinledger.ledger import names
 from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import escape_path, escape_segment, escape_twin_id
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.untrusted import excerpt
 
@@ -74,6 +74,13 @@ class Row(NamedTuple):
         head = f"{self.subject} {self.time_us} {self.unit}\0".encode()
         return hashlib.blake2b(head + self.value, digest_size=16).digest()
 
+    @property
+    def public_names(self) -> tuple[str, ...]:
+        """What `public` must list to declare it: its name or, for a property, each field's path."""
+        if self.kind != Kind.PROPERTY:
+            return (self.name,)
+        return tuple(_field_paths(self.name, decode(self.value)))
+
     def operation(self, *, unless_late: bool = False) -> operations.Operation:
         """Returns the operation of a property or an answer. Samples share theirs."""
         value: Any = decode(self.value)
@@ -84,6 +91,22 @@ class Row(NamedTuple):
             )
         result, error = value
         return operations.answer_command(self.twin, self.name, self.time_us, result, error=error)
+
+
+def _field_paths(path: str, value: object) -> Iterator[str]:
+    """Yields the path of a value or, for an object, the escaped paths of its fields."""
+    if not (isinstance(value, dict) and value):
+        yield path
+        return
+    for key, field in value.items():
+        yield from _field_paths(f"{path}/{_segment(key)}", field)
+
+
+def _segment(key: str) -> str:
+    """Returns a key as the segment of a path. One that fits none is quoted, and so never listed."""
+    with suppress_codes(Code.BAD_PATH):
+        return escape_segment(key)
+    return excerpt(key)
 
 
 def twin_of(subject: str) -> str:

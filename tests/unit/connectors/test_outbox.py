@@ -163,3 +163,23 @@ def test_a_message_that_had_readers_gives_no_public_reading_unasked(tmp_path, se
         assert await waiting_after_retry(**settled_by) == 1
 
     asyncio.run(run())
+
+
+def test_a_message_that_had_readers_gives_an_object_only_if_its_fields_are_listed(tmp_path):
+    reading = Reading("pump", "status", READING.time, {"battery": 1}, Kind.PROPERTY)
+
+    async def waiting_after_retry(entry: str) -> int:
+        options = {"on_problem": str, "reread": lambda _: [reading], "public": [entry]}
+        async with outbox_in(tmp_path, **options) as outbox:
+            await outbox.retry()
+            return outbox.status().waiting
+
+    async def run() -> None:
+        async with outbox_in(tmp_path, on_problem=str, readers=["member:maker"]) as outbox:
+            await outbox.put([MESSAGE])
+        assert await waiting_after_retry("status") == 0
+        (kept,) = read_set_aside(tmp_path / "outbox.db")
+        assert "status/battery would be public" in kept.error.detail
+        assert await waiting_after_retry("status/battery") == 1
+
+    asyncio.run(run())

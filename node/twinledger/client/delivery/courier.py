@@ -10,8 +10,8 @@ first in its queue until it is recorded, given up or replaced by its parts. So a
 queue holds all that is left, in order. Each part is smaller than its load, so the loop ends.
 
 A declaration covers its whole transaction, so a load is declared public only if all its names are.
-A load that has other names too goes undeclared, which keeps its rows whole. If nodes keep it out of
-the blocks, its declared names are sent apart from the others.
+Each field of a property's object is a name. A load that has other names too goes undeclared, which
+keeps its rows whole. If nodes keep it out of the blocks, its declared pieces are sent apart.
 """
 
 from abc import ABC, abstractmethod
@@ -100,7 +100,27 @@ class Courier(ABC):
                 await self._writer.warn_after(receipt)
 
     def _is_declared(self, piece: Batch | Change) -> bool:
-        return (piece.series if isinstance(piece, Batch) else piece.path) in self._declared
+        if isinstance(piece, Batch):
+            return piece.series in self._declared
+        return bool(piece.names) and self._declared.issuperset(piece.names)
+
+    def _by_declaration(self, load: Load) -> list[Load]:
+        """Puts first the pieces that are declared like the first one; no parts if all are.
+
+        The values of one property may differ in their fields, and must still keep their order.
+        """
+        is_first_declared = self._is_declared(load[0])
+        first, rest = list[Batch | Change](), list[Batch | Change]()
+        deferred_subjects = set[str]()
+        for piece in load:
+            is_deferred = isinstance(piece, Change) and piece.subject in deferred_subjects
+            if self._is_declared(piece) == is_first_declared and not is_deferred:
+                first.append(piece)
+            else:
+                rest.append(piece)
+                if isinstance(piece, Change):
+                    deferred_subjects.add(piece.subject)
+        return [first, rest] if rest else []
 
     async def _attempt(self, load: Load) -> tuple[list[Load], TransactionReceipt | None]:
         """Returns the loads that take the place of one, or else its receipt."""
@@ -134,11 +154,8 @@ class Courier(ABC):
 
     def _parts(self, load: Load, rejection: Rejected) -> list[Load]:
         """Divides a rejected load if a part of it may be sound."""
-        if rejection.code in _OF_UNDECLARED:
-            declared = [piece for piece in load if self._is_declared(piece)]
-            undeclared = [piece for piece in load if not self._is_declared(piece)]
-            if declared and undeclared:
-                return [declared, undeclared]
+        if rejection.code in _OF_UNDECLARED and (parts := self._by_declaration(load)):
+            return parts
         if times := times_of(load):
             return self._repacked(load, self._divider.after(times, rejection))
         subjects = [it.subject or n for n, it in enumerate(load) if isinstance(it, Change)]

@@ -64,14 +64,14 @@ class Change(NamedTuple):
     Attributes:
         subject: Is the same for changes that are probably rejected alike; empty if none are.
         late_count: How many of its values have been left out as late.
-        path: The property that it sets, if it sets only one and its sender declares names public.
+        names: The paths of all values and fields that it sets, if its sender may declare them.
     """
 
     operations: list[Operation]
     source: Any
     subject: str = ""
     late_count: int = 0
-    path: str = ""
+    names: tuple[str, ...] = ()
 
 
 Load: TypeAlias = Sequence[Batch | Change]

@@ -106,6 +106,57 @@ def test_an_outbox_publishes_the_names_that_it_declares_and_no_other(
     assert SECRET.encode() not in b"".join(transactions_since(clinic, height))
 
 
+def status_readings(site, twin, *objects):
+    return [
+        Reading(twin, "status", site.now + timedelta(milliseconds=number), fields, Kind.PROPERTY)
+        for number, fields in enumerate(objects)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("public", "fields", "unlisted"),
+    [
+        (["status"], {"battery": 2, "diagnosis": SECRET}, "status/battery, status/diagnosis"),
+        (["status/battery"], {"battery": 2, "own note": SECRET}, "status/own note"),
+        (["status/battery"], {"battery": {"diagnosis": SECRET}}, "status/battery/diagnosis"),
+        (["status/a/b"], {"a/b": SECRET}, r"status/a\/b"),
+        (["status"], {" padded": SECRET}, "status/' padded'"),
+    ],
+)
+def test_an_object_with_an_unlisted_field_is_set_aside_with_the_entry_that_it_lacks(
+    site, clinic, new_twin, deliver, public, fields, unlisted
+):
+    twin = new_twin("Stretcher")
+    height = clinic.submit(op.bind_series(twin, ["pulse"], BOTH)).height
+    status, _ = deliver(*status_readings(site, twin, fields), public=public)
+    (problem,) = status.problems
+    assert problem.code is Code.PROPERTY_IS_PRIVATE
+    assert problem.message.endswith(f"the option public does not list {unlisted}.")
+    assert SECRET.encode() not in b"".join(transactions_since(clinic, height))
+
+
+def test_an_object_is_published_if_each_of_its_fields_is_listed(site, clinic, new_twin, deliver):
+    twin, fields = new_twin("Stretcher"), {"battery": 1, "air": {"in °C": 2}, "a/b": 3, "none": {}}
+    clinic.submit(op.bind_series(twin, ["pulse"], BOTH))
+    public = ["status/battery", "status/air/in °C", r"status/a\/b", "status/none"]
+    deliver(*status_readings(site, twin, fields), public=public)
+    assert clinic.twins.get(twin).reported == {"status": fields}
+
+
+def test_listed_and_unlisted_objects_of_one_property_keep_their_order(
+    site, clinic, new_twin, deliver
+):
+    twin = new_twin("Stretcher")
+    earlier = site.now - timedelta(minutes=1)
+    clinic.twins.update(twin, set={"status": {"mode": 0}}, observed_at=earlier)
+    height = clinic.submit(op.bind_series(twin, ["pulse"], BOTH)).height
+    objects = {"mode": 1}, {"battery": 2}, {"battery": 3, "diagnosis": SECRET}, {"battery": 4}
+    status, _ = deliver(*status_readings(site, twin, *objects), public=["status/battery"])
+    assert (status.recorded, status.rejected) == (3, 1)
+    assert clinic.twins.get(twin).reported == {"status": {"battery": 4}}
+    assert SECRET.encode() not in b"".join(transactions_since(clinic, height))
+
+
 def test_more_new_series_than_a_twin_takes_are_set_aside_and_none_is_bound(
     site, clinic, new_twin, deliver
 ):
