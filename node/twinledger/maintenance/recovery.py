@@ -52,6 +52,7 @@ from twinledger.consortium.storing import check_new_node, find_endorsement
 from twinledger.credentials.node_keys import check_public_keys
 from twinledger.execution.results import Block, Parent
 from twinledger.execution.step import genesis_block, step
+from twinledger.files import paths
 from twinledger.files.signed_files import load_genesis, load_join
 from twinledger.files.user_files import write_new_file
 from twinledger.ledger.errors import Code, LedgerError
@@ -62,7 +63,7 @@ from twinledger.ledger.names import MemberName, owner_of
 from twinledger.maintenance.auditing.content import is_holder, settings_of
 from twinledger.maintenance.backup import batches, log_entries, restore_backup
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
-from twinledger.maintenance.content_backup import copy_content, node_has_content
+from twinledger.maintenance.content_backup import copy_content, has_content, node_has_content
 from twinledger.maintenance.joining import JOIN_FILE
 from twinledger.maintenance.node_folder import config_text, new_config
 from twinledger.maintenance.recovery_files import check_complete
@@ -169,8 +170,8 @@ class Survivor:
         head, stores = head_of(certificate), self.stores
         with stores.chain.snapshot() as reader:
             genesis = Genesis.parse(self.folder.genesis).anchor
-            paths = ChangePaths(stores.heads, genesis, partial(find_endorsement, reader))
-            builder = Builder(ProvenSnapshot(reader), paths, certificate)
+            changes = ChangePaths(stores.heads, genesis, partial(find_endorsement, reader))
+            builder = Builder(ProvenSnapshot(reader), changes, certificate)
             proof = builder.bundle(builder.head_claim())
             return Fork(head.height, reader.header(head.height).hash(), head.root, proof)
 
@@ -479,7 +480,26 @@ class FreshNode:
     height: int
     """The last height in its log."""
     copied_items: int | None = None
-    """The number of items copied from its member's old node; None without such a node."""
+    """The number of items copied from its member's old nodes; None without such a node."""
+
+
+def content_source(content: Path) -> Path:
+    """Returns the backup or the settings file that `--content` means. It may be a node's folder.
+
+    Raises:
+        LedgerError: BAD_REQUEST for any other folder.
+    """
+    if not paths.is_dir(content) or BackupFolder(content).exists or has_content(content):
+        return content
+    if paths.is_file(content / "node.toml"):
+        return content / "node.toml"
+    beside = content.parent / "node.toml"
+    if paths.is_file(beside):
+        step = f"Nothing was made. If that is your member's old node, use --content {beside}."
+    else:
+        step = "Nothing was made. Give --content the node.toml of your member's old node."
+    detail = f"{content} is no backup, and has no node.toml"
+    raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
 
 
 def make_folder(
@@ -490,7 +510,8 @@ def make_folder(
     listen: tuple[str | None, str | None],
     *,
     old_config: Path | None = None,
-    finds_content: bool = False,
+    has_backup: bool = False,
+    no_content: bool = False,
 ) -> FreshNode:
     """Writes node.toml, genesis.json, recovery.json and the data folder of a fresh node.
 
@@ -500,9 +521,10 @@ def make_folder(
         genesis: The genesis file.
         data: A survivor's data folder, if one is available.
         listen: The client and peer addresses to listen on; None for the recorded ones.
-        old_config: The settings of the member's old node, whose content is copied.
-        finds_content: Whether to look for that node beside `data`, and to refuse a fresh node that
-            may lack content of its member.
+        old_config: The settings of an old node of the member. Its content is copied, and so is that
+            of the member's node beside `data`, since either may have what the other lacks.
+        has_backup: Whether the caller will restore a backup's content too.
+        no_content: Whether to copy nothing, and accept that the fresh node lacks content.
 
     Raises:
         LedgerError: CONFIG_INVALID, KEY_MISMATCH, GENESIS_MISMATCH; the reason why the recovery is
@@ -519,19 +541,28 @@ def make_folder(
     if founding.chain_id != recovery.chain_id:
         raise LedgerError(Code.GENESIS_MISMATCH, f"{genesis} is not that of the recovery")
     member, chain_id = owner_of(record.node_id), recovery.chain_id
-    holder = _named_holder(old_config, member, chain_id) if old_config else None
-    if finds_content and data:
-        holder = _holder_beside(data, member, chain_id)
+    holders = [] if no_content else _holders(data, old_config, member, chain_id)
     # Before the data folder, so that the command can be repeated if the disk fills.
-    copied_items = copy_content(holder, settings, chain_id) if holder else None
+    counts = [copy_content(holder, settings, chain_id) for holder in holders]
     with survivor(data, folder) if data else nullcontext() as old:
-        if finds_content and not node_has_content(settings, chain_id):
+        if not (no_content or has_backup or node_has_content(settings, chain_id)):
             _require_no_content(member, old, recovery.fork.height)
         height = begin_folder(settings.node.data_dir, raw, record.node_id, recovery, old)
     write_new_file(folder / "genesis.json", raw)
     write_new_file(folder / RECOVERY_FILE, recovery.raw)
     write_new_file(config, text.encode())
-    return FreshNode(config, record.node_id, height, copied_items)
+    return FreshNode(config, record.node_id, height, sum(counts) if holders else None)
+
+
+def _holders(
+    data: Path | None, config: Path | None, member: str, chain_id: bytes
+) -> list[Settings]:
+    """Returns the old nodes whose content is copied: the one beside `data`, and the named one."""
+    beside = _holder_beside(data, member, chain_id) if data else None
+    named = _named_holder(config, member, chain_id) if config else None
+    if beside and named and beside.content.keys_folder.samefile(named.content.keys_folder):
+        return [named]
+    return [holder for holder in (beside, named) if holder]
 
 
 def _named_holder(config: Path, member: str, chain_id: bytes) -> Settings:

@@ -127,6 +127,30 @@ def test_a_recovery_from_a_backup_brings_its_content_back_or_is_refused(
         until(lambda: "4217" in user.attempt(*read).output, "the restored value")
 
 
+def test_a_recovery_takes_content_from_both_a_backup_and_the_survivor(
+    start_devnet: Callable[..., Path],
+):
+    devnet, user = start_devnet(1), User(TWINLEDGER_PASSPHRASE="open sesame")
+    old, access = devnet / "nodes/utility-1", ("--devnet", devnet)
+    user.type("twin", "create", "pump-7", *access)
+    user.type("twin", "set", "pump-7", "price=4217", "--for", "member:utility", *access)
+    user.type("node", "backup", "--node", "utility-1", "saved", *access)
+    (saved_key,) = old.glob("content-keys/*/??/*/*.key")
+    user.type("twin", "set", "pump-7", "later=9731", "--for", "member:utility", *access)
+    user.type("twin", "get", "pump-7", *access)  # it waits for the certificate
+    user.type("devnet", "down", "--dir", devnet)
+    saved_key.unlink()  # so each source has a value that the other lacks
+
+    apply = (*signed_recovery(user, devnet, old / "data"), "--data", old / "data")
+    applied = user.type(*apply, "--dir", "new", "--content", "saved")
+    assert "Copied 1 item " in applied
+    assert "Restored 1 item " in applied
+    with user.follow_until(Step.RUN_NODE, applied, UP):
+        read = ("twin", "get", "pump-7", "--profile", "recovered")
+        until(lambda: "4217" in user.attempt(*read).output, "the restored value")
+        assert "9731" in user.type(*read)
+
+
 def test_a_recovery_from_a_survivor_copies_its_content_or_is_refused(
     user: User, start_devnet: Callable[..., Path]
 ):
@@ -141,7 +165,7 @@ def test_a_recovery_from_a_survivor_copies_its_content_or_is_refused(
     shutil.copytree(old / "data", "alone/data")
     foreign = old / "foreign.toml"
     foreign.write_text((old / "node.toml").read_text().replace('"utility-1"', '"maker-1"'))
-    for folder in ("named", "moved", "bare"):
+    for folder in ("named", "moved", "bare", "by-folder", "advised"):
         shutil.copytree("new", folder)
     before = files_in(old), files_in(Path("new"))
 
@@ -149,8 +173,15 @@ def test_a_recovery_from_a_survivor_copies_its_content_or_is_refused(
     user.fail("which the fresh node would lack", *apply, "new", "--data", "alone/data")
     user.fail("no node of utility", *apply, "new", "--content", foreign)
     user.fail("not both", *apply, "new", "--content", old / "node.toml", "--no-content")
+    refusal = user.fail("is no backup", *apply, "new", "--content", old / "content")
+    assert f"--content {old / 'node.toml'}" in refusal
+    refusal = user.fail("the node.toml of your", *apply, "new", "--content", "alone")
+    assert "--no-content" not in refusal
     assert files_in(Path("new")) == before[1]
 
+    assert "Copied 2 items" in user.type(*apply, "by-folder", "--content", old)
+    advised = ("--data", old / "data", "--content", old / "node.toml")
+    assert "Copied 2 items" in user.type(*apply, "advised", *advised)
     user.type(*apply, "named", "--data", "alone/data", "--content", old / "node.toml")
     user.type(*apply, "bare", "--data", old / "data", "--no-content")
     for folder in ("content", "content-keys"):

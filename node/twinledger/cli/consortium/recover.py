@@ -208,7 +208,7 @@ twinledger consortium recover apply recovery.json --dir utility --genesis genesi
     type=click.Path(path_type=Path),
     metavar="NODE_TOML|BACKUP",
     help="Your member's old node or backup, whose private values, files and series the node gets."
-    " Default: the node of --data, if it is your member's.",
+    " It also gets those of the node of --data, if that is your member's.",
 )
 @click.option("--no-content", is_flag=True, help="Bring none; get only what other members hold.")
 @listen_options
@@ -233,21 +233,23 @@ def apply(
     member may hold some and the command finds none, it makes nothing.
     """
     from twinledger.maintenance.content_backup import restore_content, unlock_content
-    from twinledger.maintenance.recovery import make_folder
+    from twinledger.maintenance.recovery import content_source, make_folder
     from twinledger.node.configuration import load
 
     require_content_choice(data, content, no_content, f"--content {data}")
     recovery = read_recovery(file)
     with storage_errors():
-        backup = unlock_content(content, ask_passphrase) if content and content.is_dir() else None
+        source = content_source(content) if content else None
+        backup = unlock_content(source, ask_passphrase) if source and source.is_dir() else None
         fresh = make_folder(
             recovery,
             folder,
             genesis,
             data,
             (listen_client, listen_peer),
-            old_config=None if backup else content,
-            finds_content=not (content or no_content),
+            old_config=None if backup else source,
+            has_backup=backup is not None,
+            no_content=no_content,
         )
         restored_items = restore_content(backup, load(fresh.config)) if backup else None
     _print_applied(fresh, folder, restored_items)
@@ -256,16 +258,16 @@ def apply(
 def _print_applied(fresh: "FreshNode", folder: Path, restored_items: int | None) -> None:
     if wants_json():
         made = {"config": fresh.config, "node_id": fresh.node_id, "log_height": fresh.height}
-        count = fresh.copied_items if restored_items is None else restored_items
-        content = {} if count is None else {"content_items": count}
+        counts = [count for count in (fresh.copied_items, restored_items) if count is not None]
+        content = {"content_items": sum(counts)} if counts else {}
         print_json(made | content | warnings_json([_REPEAT_ERASURES]))
         return
     print_warnings([_REPEAT_ERASURES])
     click.echo(f"Made {folder}: its log ends at height {fresh.height}.")
-    if restored_items is not None:
-        click.echo(restored_text(restored_items))
     if fresh.copied_items:
         click.echo(_CONTENT_COPIED.format(items=plural(fresh.copied_items, "item")))
+    if restored_items is not None:
+        click.echo(restored_text(restored_items))
     click.echo(f"Next: {next_command(Step.RUN_NODE, node_toml=fresh.config)}")
 
 
