@@ -21,6 +21,7 @@ from twinledger.mirror.alarms.exposure_sums import (
 )
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.connecting import refuse_when_late
+from twinledger.mirror.episodes.losses import ERASED
 from twinledger.mirror.episodes.pieces import END_US, GAP_US, Episode, State
 from twinledger.mirror.episodes.readings import Lookup, nearest
 from twinledger.mirror.episodes.sources import Inputs, block_time_us, inputs_of
@@ -304,6 +305,8 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
     refuse_when_late(view.connection)
     period = it.period
     reasons = {reason for *ends, reason in it.blind if period.within(Period(*ends))}
+    if _is_reopened(it):
+        reasons.add(ERASED)
     for reason in sorted(reasons - {_ENDED, _UNDER_WAY}):
         _refuse_partial(view, it, reason)
     has_samples, sums = bool(it.inputs and it.inputs.condition.has_samples), []
@@ -340,6 +343,12 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
         *(min(it.times_us, default=None), max(it.times_us, default=None), tuple(sorted(reasons))),
         it.member,
     )
+
+
+def _is_reopened(subject: _Subject) -> bool:
+    """Returns whether its period may lack erased readings between those that were checked."""
+    sources = subject.inputs.sources if subject.inputs and subject.store.is_private else ()
+    return any(subject.period.within(period) for source in sources for period in source.reopened)
 
 
 def _refuse_partial(view: View, subject: _Subject, reason: str) -> None:

@@ -174,7 +174,8 @@ def _load(view: View, request: readings.Request) -> tuple[list[Reading], int]:
     lost = {it.column: it.lost for it in request.inputs.sources if it.lost}
     if not lost:
         return loaded, end_us
-    sources = [replace(it, bound=None, lost=()) for it in request.inputs.sources if it.lost]
+    lacking = (source for source in request.inputs.sources if source.lost)
+    sources = [replace(source, bound=None, lost=(), reopened=()) for source in lacking]
     request = request._replace(inputs=replace(request.inputs, sources=sources))
     ((public, last_us),) = readings.load(view, [request], READINGS_MAX)
     loaded += (it for it in public if any(a <= it[0] < b for a, b, _ in lost.get(it[1], ())))

@@ -2,6 +2,9 @@
 
 A binding can have samples after its end: a hand-over that states an earlier time leaves some, and
 so does a fast clock. That time is its *overhang*. The next binding has its own samples there too.
+
+An erased period can be *reopened* by a later binding, as a shortening does. Its readings are then
+checked, so the erasure counts like a lost overhang: it takes what rests on that time once.
 """
 
 from collections.abc import Iterator
@@ -11,13 +14,15 @@ from typing import Final, NamedTuple
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import GapKind, omission_gap
+from twinledger.proofs.series.gaps import Gap, GapKind, merged, omission_gap
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.private.collections import find_collection, first_kept_day, is_holder
 from twinledger.twins.private.keys import ALL_HOURS
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
+ERASED: Final = "the readings are erased"
 EXPIRED: Final = "the readings have expired"
 
 
@@ -57,10 +62,41 @@ def possibly_used(view: View, series: Bound | None) -> list[tuple[int, int, str]
 def _losses(view: View, series: Bound) -> Iterator[tuple[SeriesBinding, tuple[int, int, str]]]:
     for position, it in enumerate(series.bindings):
         if position not in series.readable:
-            if it.from_us < it.to_us:
-                yield it, (it.from_us, it.to_us, _why_hidden(it))
+            for from_us, to_us in _hidden_parts(series, it):
+                yield it, (from_us, to_us, _why_hidden(it))
         elif to_us := _end_of_expired_us(view, it, it.from_us, it.reach_us):
             yield it, (it.from_us, to_us, EXPIRED)
+
+
+def reopened_periods(series: Bound) -> tuple[Period, ...]:
+    """Returns the erased periods in which the reader has a later binding's samples, by time.
+
+    The ledger does not say whether those are all that were erased there.
+    """
+    parts = (part for binding in series.hidden for part in _reopened_parts(series, binding))
+    gaps = merged(Gap(GapKind.ERASED, *part) for part in parts)
+    return tuple(Period(gap.from_us, gap.to_us) for gap in gaps)
+
+
+def _reopened_parts(series: Bound, binding: SeriesBinding) -> list[Period]:
+    """Returns the parts of an erased binding's period that later, readable bindings have."""
+    if not binding.erased:
+        return []
+    period = Period(binding.from_us, binding.to_us)
+    readable = (series.bindings[position] for position in series.readable)
+    later = (Period(new.from_us, new.to_us) for new in readable if new.begun >= binding.erased)
+    return sorted(filter(None, map(period.within, later)))
+
+
+def _hidden_parts(series: Bound, binding: SeriesBinding) -> Iterator[Period]:
+    """Yields the period of an unreadable binding, without the parts that are reopened."""
+    from_us = binding.from_us
+    for reopened in _reopened_parts(series, binding):
+        if from_us < reopened.from_us:
+            yield Period(from_us, reopened.from_us)
+        from_us = max(from_us, reopened.to_us)
+    if from_us < binding.to_us:
+        yield Period(from_us, binding.to_us)
 
 
 def _may_have_used(view: View, it: SeriesBinding) -> bool:
@@ -80,8 +116,14 @@ def holes(view: View, series: Bound | None, head: Head) -> list[tuple[int, int]]
 
 
 def lost_overhangs(view: View, series: Bound) -> Iterator[Overhang]:
-    """Yields the overhangs whose samples the mirror may have used, and may keep no longer."""
-    return filter(None, (_lost_overhang(view, it) for it in series.bindings))
+    """Yields the overhangs whose samples the mirror may have used, and may keep no longer.
+
+    That of a binding whose period is reopened includes this period.
+    """
+    for binding in series.bindings:
+        if overhang := _lost_overhang(view, binding):
+            is_reopened = bool(_reopened_parts(series, binding))
+            yield overhang._replace(from_us=binding.from_us) if is_reopened else overhang
 
 
 def _lost_overhang(view: View, it: SeriesBinding) -> Overhang | None:
@@ -105,12 +147,12 @@ def hidden_overhangs(view: View, series: Bound) -> Iterator[tuple[int, int, str]
     """
     if (lake := view.lake_access) is None or not lake.is_installed:
         return
-    used = [it for it in series.hidden if _may_have_used(view, it)]
+    used = [period for period in possibly_used(view, series) if period[2] != EXPIRED]
     for position, it in enumerate(series.bindings):
         if position in series.readable or not (it.ended and it.is_held_by(lake.member)):
             continue
         end_us = overhang_end_us(it)
-        is_covered = any(each.from_us <= it.to_us and end_us <= each.to_us for each in used)
+        is_covered = any(from_us <= it.to_us and end_us <= to_us for from_us, to_us, _ in used)
         if not (is_covered or _is_surely_empty(view, it, series.slot(position))):
             yield it.to_us, end_us, _why_hidden(it)
 
@@ -133,7 +175,7 @@ def overhang_end_us(it: SeriesBinding) -> int:
 
 
 def _why_hidden(it: SeriesBinding) -> str:
-    return f"the readings are {'erased' if it.erased else 'private'}"
+    return ERASED if it.erased else "the readings are private"
 
 
 def _end_of_expired_us(view: View, it: SeriesBinding, from_us: int, to_us: int) -> int:

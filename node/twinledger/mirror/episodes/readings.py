@@ -11,6 +11,7 @@ from twinledger.ledger.limits import DAY_US, MINUTE_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.values import sample_of, value_of
+from twinledger.mirror.episodes.losses import ERASED
 from twinledger.mirror.episodes.pieces import END_US, State
 from twinledger.mirror.episodes.scanner import DOUBT, LIFE, Reading, Unreadable
 from twinledger.mirror.episodes.sources import PRUNED, Inputs, Source
@@ -83,12 +84,22 @@ def load(view: View, requests: Sequence[Request], count: int) -> list[tuple[list
             rows = next(within)
             if len(rows) > count:
                 to_us = min(to_us, rows[count][0] + 1)
-            rows = next(earlier) + rows
-            for lost_from_us, lost_to_us, _ in source.lost:
-                rows = [it for it in rows if not lost_from_us <= it[0] < lost_to_us]
-            readings += rows
+            readings += _countable(source, next(earlier) + rows)
         result.append((sorted((it for it in readings if it[0] < to_us), key=_TIME), to_us))
     return result
+
+
+def _countable(source: Source, rows: list[Reading]) -> list[Reading]:
+    """Drops the readings of lost periods, and the public ones of reopened periods.
+
+    The value of such a reading would seem to hold through the samples that are gone.
+    """
+    for from_us, to_us, _ in source.lost:
+        rows = [row for row in rows if not from_us <= row[0] < to_us]
+    private_since = source.bound.bindings[0].begun if source.bound else 0
+    for from_us, to_us in source.reopened:
+        rows = [row for row in rows if row[3] > private_since or not from_us <= row[0] < to_us]
+    return rows
 
 
 def _marks(view: View, inputs: Inputs, missing: dict[str, list[Period]]) -> Iterator[Reading]:
@@ -101,6 +112,8 @@ def _marks(view: View, inputs: Inputs, missing: dict[str, list[Period]]) -> Iter
         doubts += [(*it, "samples are missing") for it in missing.get(source.twin_id, ())]
         for from_us, _, reason in source.lost:
             yield from_us, source.column, Unreadable(State.UNKNOWN, reason), 0
+        for from_us, _ in source.reopened:  # or the time of the erased samples would be a silence
+            yield from_us, source.column, Unreadable(State.UNKNOWN, ERASED), 0
         if not is_series(source.key):
             yield from _first_value(view, inputs, source)
         elif inputs.doubt == PRUNED and source.key in inputs.condition.paths:

@@ -311,7 +311,7 @@ class Roster:
         if not self.is_private and (begun := _private_since(inputs)):
             track.until_height = min(track.until_height or begun, begun)
             inputs.sources = [
-                replace(it, bound=None, lost=(), overhangs=()) for it in inputs.sources
+                replace(it, bound=None, lost=(), overhangs=(), reopened=()) for it in inputs.sources
             ]
         if track.until_height:
             inputs.end_us = min(inputs.end_us, block_time_us(view, track.until_height))

@@ -10,7 +10,12 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.conditions import Condition
-from twinledger.mirror.episodes.losses import Overhang, lost_overhangs, lost_periods
+from twinledger.mirror.episodes.losses import (
+    Overhang,
+    lost_overhangs,
+    lost_periods,
+    reopened_periods,
+)
 from twinledger.mirror.episodes.pieces import END_US, State
 from twinledger.mirror.episodes.scanner import Reading, Unreadable
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
@@ -18,6 +23,7 @@ from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.series.past_values import keys_below, keys_holding
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.bindings import Bound
+from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models.records import find_model
 from twinledger.twins.numbers import double_if_equal
@@ -49,6 +55,7 @@ class Source:
         bound: Its private part.
         lost: The periods of that part which the view cannot have, each with the reason.
         overhangs: The time after those that the mirror has lost, where they may have had samples.
+        reopened: The erased periods that a later binding has. They are not among the `lost`.
     """
 
     column: str
@@ -60,6 +67,7 @@ class Source:
     bound: Bound | None = None
     lost: tuple[tuple[int, int, str], ...] = ()
     overhangs: tuple[Overhang, ...] = ()
+    reopened: tuple[Period, ...] = ()
 
     def reading(self, time_us: int, value: Any, height: int, version: int = 0) -> Reading:
         """Returns a value as the rule reads it. A private sample has no version."""
@@ -178,7 +186,8 @@ def _source(
     bound = bindings.find(view, twin_id, key)
     lost = tuple(lost_periods(view, bound)) if bound else ()
     overhangs = tuple(lost_overhangs(view, bound)) if bound else ()
-    return Source(column, twin_id, key, unit, eras, is_double, bound, lost, overhangs)
+    reopened = reopened_periods(bound) if bound else ()
+    return Source(column, twin_id, key, unit, eras, is_double, bound, lost, overhangs, reopened)
 
 
 def _is_double(view: View, model_id: str, key: str) -> bool:

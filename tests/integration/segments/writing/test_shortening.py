@@ -64,6 +64,20 @@ def test_the_shown_retention_is_true_of_old_samples_until_the_owner_shortens_it(
     assert "no sample of pulse" in run(*shorten, "--yes").output
 
 
+def test_totals_of_the_kept_period_need_partial_and_those_of_later_hours_do_not(
+    site, clinic, aged, copy
+):
+    hour = site.now.replace(minute=0, second=0, microsecond=0)
+    clinic.twins.shorten(aged, "pulse", "30d", copy)
+    kept = aged, "pulse", hour - timedelta(5), hour - timedelta(1)
+    with refused(Code.ANSWER_INCOMPLETE, "were erased"):
+        clinic.twins.totals(*kept)
+    with warnings.catch_warnings(action="ignore"):
+        assert clinic.twins.totals(*kept, partial=True).sum == 60
+    later = hour + timedelta(hours=2), hour + timedelta(hours=3)
+    assert clinic.twins.totals(aged, "pulse", *later).gaps == ()
+
+
 def test_shortening_gives_no_sample_to_a_later_reader(clinic, aged, run, tmp_path):
     clinic.content.share(aged, "pulse", ["member:maker"])
     options = "--keep", "30d", "--copy", tmp_path / "copy.csv", "--yes"
@@ -79,7 +93,7 @@ def test_shortening_reopens_no_erased_period(clinic, aged, run, tmp_path):
 
 
 def test_an_interrupted_shortening_is_completed_from_its_copy(
-    clinic, aged, run, tmp_path, monkeypatch
+    site, clinic, aged, run, tmp_path, monkeypatch
 ):
     async def fail(*_, **__):
         raise LedgerError(Code.HOLDER_REFUSED)
@@ -89,6 +103,9 @@ def test_an_interrupted_shortening_is_completed_from_its_copy(
         patch.setattr(PrivateWrite, "send", fail)
         stopped = run("twin", "shorten", aged, "pulse", "--keep", "30d", "--copy", copy, "--yes")
     assert (str(copy) in stopped.output, copy.stat().st_mode & 0o777) == (True, 0o600)
+    hour = site.now.replace(minute=0, second=0, microsecond=0)
+    with refused(Code.ANSWER_INCOMPLETE, "were erased"):
+        clinic.twins.totals(aged, "pulse", hour - timedelta(5), hour - timedelta(1))
     User().follow(Step.RECORD_COPY, stopped.output)
     clinic.linearize()
     assert values(clinic, aged) == [60]
