@@ -197,6 +197,7 @@ class SampleRun:
         sensor_affixes: Those with its sensor, if its name does not show whose series it is.
         is_private: Whether it was exported from a private series, and must not become public.
         keep_days: The retention that it had there, where 0 is for ever; None if unknown.
+        is_editable: Whether it is from a ledger, but in a table that users may have edited.
     """
 
     file: str
@@ -217,6 +218,7 @@ class SampleRun:
     sensor_affixes: Affixes | None = field(default=None, compare=False)
     is_private: bool = False
     keep_days: int | None = None
+    is_editable: bool = field(default=False, compare=False)
 
     def add_prefix(self, prefix: str) -> None:
         """Puts a sensor's name, with its separator, before the series' name."""

@@ -122,6 +122,16 @@ def test_a_table_in_the_shape_of_an_export_is_checked_too(site, table):
         site.client("writer/admin").imports.load(file)
 
 
+def test_a_sample_that_was_added_to_an_export_is_checked_too(site, tmp_path):
+    with testing.TestLedger(["recorder"]) as source:
+        source.client().twins.create("recorder1x")
+        source.client().twins.record("recorder1x", {"heat": [(source.now, 188)]})
+        words = "export", str(tmp_path / "tables"), "--format", "csv", "--samples"
+        assert invoke(*words, "--profile", str(source.profile_file())).exit_code == 0
+    plan = site.client("recorder/admin").imports.plan(tmp_path / "tables")
+    assert "heat is private on recorder-1" in str(plan)
+
+
 def test_an_archive_may_have_a_name_that_is_private_elsewhere(site, tmp_path):
     with testing.TestLedger(["writer"]) as source:
         source.client().twins.create("cookbook", set={"recipe": "soup"})

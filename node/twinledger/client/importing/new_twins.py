@@ -46,13 +46,8 @@ async def doubtful_twins(
     if choices.public:
         return {}
     staging = comparison.staging
-    typed_twins = {
-        twin_id: entries
-        for twin_id, entries in new_twins.items()
-        if not entries or not all(entry.is_archived for entry in entries)
-    }
-    public_series = [*_public_series(comparison, typed_twins)]
-    public = [*public_series, *_properties(typed_twins)]
+    public_series = [*_public_series(comparison, new_twins)]
+    public = [*public_series, *_properties(new_twins)]
     names = (name for _, name in public)
     private = await find_private_names(session, names, staging.private, timeout_seconds)
     doubts: dict[str, Doubt] = {}
@@ -67,10 +62,10 @@ async def doubtful_twins(
 
 
 def _public_series(comparison: Comparison, twin_ids: Collection[str]) -> Iterator[tuple[str, str]]:
-    """Yields twins and names."""
+    """Yields twins and names, unless their ids cannot be mistyped."""
     staging = comparison.staging
     for key, series in staging.series.items():
-        if series.twin_id in twin_ids and key not in staging.private:
+        if series.twin_id in twin_ids and series.has_typed_id and key not in staging.private:
             yield key
 
 
@@ -78,4 +73,5 @@ def _properties(twins: Mapping[str, Sequence[TwinEntry]]) -> Iterator[tuple[str,
     """Does the same for properties."""
     for twin_id, entries in twins.items():
         for entry in entries:
-            yield from ((twin_id, name) for name in (*entry.reported, *entry.desired))
+            if not entry.is_archived:
+                yield from ((twin_id, name) for name in (*entry.reported, *entry.desired))

@@ -91,6 +91,7 @@ class StagedSeries:
     path: str
     position: Position
     is_from_ledger: bool = False
+    has_typed_id: bool = False
     units: tuple[str, ...] = ()
     lacks_unit: bool = False
     column: str = ""
@@ -379,6 +380,7 @@ class Staging:
         if len(series.fuller_names) < _FULLER_NAMES_MAX:
             series.fuller_names.update(run.fuller_names)
         series.is_from_ledger |= run.is_from_ledger
+        series.has_typed_id |= run.is_editable or not run.is_from_ledger
         series.was_private |= run.is_private
         if run.is_private and run.keep_days not in series.retentions:
             series.retentions |= {run.keep_days}
