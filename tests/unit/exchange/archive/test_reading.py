@@ -75,7 +75,7 @@ def test_version_1_is_read_for_ever(tmp_path: Path, is_unpacked: bool) -> None:
     assert "Authors and proofs stay with the old chain" in str(provenance)
     assert "all identities of the importing member can read all of each" in str(opened)
     values = {"a/b": 5, "c": 5.0, "d": b"hi", "e": Timestamp(7)}
-    stored = partial(TwinEntry, has_stored_model=True)
+    stored = partial(TwinEntry, has_stored_model=True, is_archived=True)
     twins, samples, later = "a/twins.jsonl", "a/samples.csv", MARCH + 3_600_000_000
     assert repr(records) == repr(
         [
