@@ -231,6 +231,7 @@ class TwinSeries:
         keep: Keep,
         copy: str | Path,
         *,
+        ignore_rules: bool = False,
         dry_run: bool = False,
     ) -> Shortening:
         """Shortens the retention of a private series, also for the samples that it has.
@@ -238,11 +239,13 @@ class TwinSeries:
         It needs an admin of the owner, who becomes the author of the samples that stay. Writers get
         ACCESS_DENIED meanwhile. `copy` is a new file, which holds those samples until they are
         recorded again. If the call fails and leaves that file, record it to complete the series.
-        With `dry_run` it changes nothing.
+        If a rule reads the series, it needs `ignore_rules`, since its alarms are judged anew. With
+        `dry_run` it changes nothing.
         """
         client = self._session, self._writer, self._reads
         shortener = shortening.Shortener(*client, twin_id, series, keep)
-        return await (shortener.simulate() if dry_run else shortener.apply(Path(copy)))
+        with consenting(ignore_rules=ignore_rules):
+            return await (shortener.simulate() if dry_run else shortener.apply(Path(copy)))
 
     def batcher(
         self,

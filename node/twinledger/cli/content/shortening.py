@@ -11,7 +11,7 @@ from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.options import FILE, rare_option
 from twinledger.cli.shell.output import confirm, print_sentence
 from twinledger.client import Shortening
 from twinledger.inputs.durations import keep_days
@@ -33,6 +33,11 @@ from twinledger.proofs.wording.phrases import plural, time_text
     help="A new file, which has the samples that stay until they are recorded again.",
 )
 @click.option("--yes", is_flag=True, help="Do not ask first.")
+@rare_option(
+    "--ignore-rules",
+    is_flag=True,
+    help="Go on although a rule reads the series. Its alarms are then judged anew.",
+)
 @dry_run_option
 @writing_options
 def shorten(
@@ -41,6 +46,7 @@ def shorten(
     keep: str,
     copy: Path,
     yes: bool,
+    ignore_rules: bool,
     dry_run: bool,
     connection: Connection,
 ) -> None:
@@ -54,7 +60,9 @@ def shorten(
 
     def run(*, dry_run: bool) -> Shortening:
         return connection.run(
-            lambda ledger: ledger.twins.shorten(twin_id, series, keep, copy, dry_run=dry_run)
+            lambda ledger: ledger.twins.shorten(
+                twin_id, series, keep, copy, ignore_rules=ignore_rules, dry_run=dry_run
+            )
         )
 
     def outcome(shortening: Shortening) -> str:

@@ -753,13 +753,18 @@ class SyncTwins:
         keep: Keep,
         copy: str | Path,
         *,
+        ignore_rules: bool = False,
         dry_run: bool = False,
     ) -> Shortening:
         """Shortens the retention of a private series, also for the samples that it has.
 
         See `Twins.shorten`.
         """
-        return self._thread.run(self._async.shorten(twin_id, series, keep, copy, dry_run=dry_run))
+        return self._thread.run(
+            self._async.shorten(
+                twin_id, series, keep, copy, ignore_rules=ignore_rules, dry_run=dry_run
+            )
+        )
 
     def batcher(
         self,

@@ -26,12 +26,14 @@ from twinledger.client.delivery.private.single import PrivateWrite
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import AS_BOUND, Keep
+from twinledger.client.reading import twin_rules
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.shortenings import Shortening
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.consent import current_consent
 from twinledger.client.series_reads import SeriesReader
 from twinledger.exchange.tables.series_file import sample_lines
 from twinledger.files import durable
@@ -44,6 +46,8 @@ from twinledger.proofs.wording.phrases import plural, time_text
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.private.collections import first_kept_day
+from twinledger.twins.private.contracts import series_read_by
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.twins.state_keys import series_leaf_key
 
 _SAMPLES_MAX: Final = 10_000_000
@@ -80,6 +84,7 @@ class Shortener:
         """Raises unless the series can be shortened now. It changes nothing."""
         await self._renewal(Samples([], []))  # refuses most before any sample is read
         await self._require_no_denial()
+        await self._require_no_rule()
         samples = await self._kept_samples()
         renewal = await self._renewal(samples)
         if samples:
@@ -152,6 +157,19 @@ class Shortener:
             if is_same and rule.effect is Effect.REVOKE and not has_expired:
                 detail = f"{self._twin_id} has a denial for {_WRITERS} at {self._path}"
                 step = "Drop it, unless another shortening is still running, and repeat this."
+                raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+
+    async def _require_no_rule(self) -> None:
+        """Raises if mirrors may have alarms of the series, which they destroy at its erasure."""
+        if current_consent().ignore_rules:
+            return
+        for rule in await twin_rules.reported(self._session, self._twin_id, None):
+            if self._series in series_read_by(read_definition(rule.definition)):
+                detail = (
+                    f"{rule.name} reads {self._subject}. Its closed alarms would open again, and"
+                    " those of its earlier versions would be lost"
+                )
+                step = "Look at the twin's alarms. Then add --ignore-rules, or ignore_rules=True."
                 raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
 
     async def _kept_samples(self) -> Samples:

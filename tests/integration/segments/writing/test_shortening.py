@@ -64,6 +64,23 @@ def test_the_shown_retention_is_true_of_old_samples_until_the_owner_shortens_it(
     assert "no sample of pulse" in run(*shorten, "--yes").output
 
 
+@pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+@pytest.mark.parametrize("action", ["raise racing", 'set reported.state = "racing"'])
+def test_a_series_that_a_rule_reads_is_shortened_only_on_request(
+    site, clinic, new_twin, run, copy, action
+):
+    twin = new_twin(model="")
+    clinic.twins.record(twin, {"pulse": [(site.now, 60)]}, readers=INSURER)
+    rule = f'rule of-{twin} for twin "{twin}" when telemetry.pulse > 150 then {action}'
+    clinic.rules.add(rule, accept=True, ignore_rules=True)
+    shorten = "twin", "shorten", twin, "pulse", "--keep", "30d", "--copy", copy, "--yes"
+    height = clinic.linearize()
+    assert "add --ignore-rules" in run(*shorten).output
+    assert clinic.linearize() == height
+    assert run(*shorten, "--ignore-rules").exit_code == 0
+    assert values(clinic, twin) == [60]
+
+
 def test_totals_of_the_kept_period_need_partial_and_those_of_later_hours_do_not(
     site, clinic, aged, copy
 ):
