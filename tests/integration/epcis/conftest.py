@@ -21,7 +21,11 @@ def site(tmp_path_factory):
 @pytest.fixture
 def plan(site, tmp_path):
     def make(*events, by="maker/dock", parties=PARTIES, **options):
-        made = site.client(by).imports.plan(document(tmp_path, *events), parties=parties, **options)
+        imports, file = site.client(by).imports, document(tmp_path, *events)
+        made = imports.plan(file, parties=parties, **options)
+        # Other tests on this ledger have the same names in private.
+        if any("private on another twin" in refusal.cause for refusal in made.refusals):
+            made = imports.plan(file, parties=parties, public=True, **options)
         assert "not accounted" not in str(made)
         return made
 

@@ -121,7 +121,7 @@ def test_a_bare_operation_gives_results_to_a_further_member_only_if_it_is_declar
     ledger, twin_id, path = clinic.ledger, clinic.twins()["p1"].id, "file/results/0001.ndjson.gz"
     ledger.submit(operations.share_content(twin_id, path, add=["member:clinic:auditor"]))
     share, height = operations.share_content(twin_id, path, add=INSURER), ledger.linearize()
-    with pytest.raises(LedgerError, match=r"security labels.*twin share.*--public"):
+    with pytest.raises(LedgerError, match=r"security labels.*content.share.*--public"):
         ledger.submit(share)
     assert ledger.linearize() == height
     ledger.submit(share, public=True)
@@ -138,8 +138,10 @@ def test_an_approval_shares_no_label_that_arrived_while_it_waited(site, clinic):
         approvers=INSURER,
     )
     clinic.load(observation("o2", 62, meta=labelled("R"), effectiveDateTime=NINE))
+    approvals = site.client("insurer").approvals
+    asked = approvals.get(approval.number)
     with pytest.raises(LedgerError, match="VERSION_MISMATCH"):
-        site.client("insurer").approvals.approve(approval.number)
+        approvals.approve(approval.number, asked.hash)
     assert "member:insurer" not in ledger.content.find(twin_id, "file/results")[0].readers
 
 

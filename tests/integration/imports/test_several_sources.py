@@ -51,7 +51,9 @@ class Site:
 
     def plan(self, options, **files):
         write(self.folder, **files)
-        return self.ledger.imports.plan(self.folder, twin=self.twin, create_missing=True, **options)
+        # Other tests on this ledger have the same names in private.
+        options = {"create_missing": True, "public": True, **options}
+        return self.ledger.imports.plan(self.folder, twin=self.twin, **options)
 
     def run(self, options, **files):
         self.ledger.imports.run(self.plan(options, **files))

@@ -34,8 +34,8 @@ def unchecked_share(state: StateView, operations: Sequence[ParsedOperation]) -> 
         if holders_of(share.add).difference(holders):
             detail = (
                 f"{share.path} of {share.twin_id} can hold FHIR resources with security labels and"
-                " narratives. `twinledger twin share` checks them. To give it to these readers as"
-                " it is, add --public, or the option public of the SDK"
+                " narratives. The command line and content.share check them. To give it to these"
+                " readers as it is, add --public, or the option public of the SDK"
             )
             return kept_out(Code.BAD_REQUEST, index, detail)
     return None
