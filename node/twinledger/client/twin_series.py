@@ -239,8 +239,8 @@ class TwinSeries:
         It needs an admin of the owner, who becomes the author of the samples that stay. Writers get
         ACCESS_DENIED meanwhile. `copy` is a new file, which holds those samples until they are
         recorded again. If the call fails and leaves that file, record it to complete the series.
-        If a rule reads the series, it needs `ignore_rules`, since its alarms are judged anew. With
-        `dry_run` it changes nothing.
+        If a rule may ever have read the series, it needs `ignore_rules`, since alarms are judged
+        anew or lost. With `dry_run` it changes nothing.
         """
         client = self._session, self._writer, self._reads
         shortener = shortening.Shortener(*client, twin_id, series, keep)

@@ -36,7 +36,7 @@ from twinledger.proofs.wording.phrases import plural, time_text
 @rare_option(
     "--ignore-rules",
     is_flag=True,
-    help="Go on although a rule reads the series. Its alarms are then judged anew.",
+    help="Go on although a rule may have read the series. Its alarms are judged anew, or lost.",
 )
 @dry_run_option
 @writing_options

@@ -22,11 +22,11 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
 from twinledger.client.content.contents import Contents, selected
 from twinledger.client.content.opening import Opener
+from twinledger.client.correcting.alarm_rules import IGNORE_RULES, find_alarm_rule
 from twinledger.client.delivery.private.single import PrivateWrite
 from twinledger.client.operations import Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import AS_BOUND, Keep
-from twinledger.client.reading import twin_rules
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.shortenings import Shortening
@@ -46,8 +46,6 @@ from twinledger.proofs.wording.phrases import plural, time_text
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.private.bindings import SeriesBinding
 from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.private.contracts import series_read_by
-from twinledger.twins.rules.well_formed import read_definition
 from twinledger.twins.state_keys import series_leaf_key
 
 _SAMPLES_MAX: Final = 10_000_000
@@ -163,14 +161,12 @@ class Shortener:
         """Raises if mirrors may have alarms of the series, which they destroy at its erasure."""
         if current_consent().ignore_rules:
             return
-        for rule in await twin_rules.reported(self._session, self._twin_id, None):
-            if self._series in series_read_by(read_definition(rule.definition)):
-                detail = (
-                    f"{rule.name} reads {self._subject}. Its closed alarms would open again, and"
-                    " those of its earlier versions would be lost"
-                )
-                step = "Look at the twin's alarms. Then add --ignore-rules, or ignore_rules=True."
-                raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+        if rule := await find_alarm_rule(self._reads, self._twin_id, self._series):
+            detail = (
+                f"{rule} may have raised alarms on {self._subject}. Closed ones would open again,"
+                " and those of a version that has ended would be lost"
+            )
+            raise LedgerError(Code.BAD_REQUEST, detail, next_step=IGNORE_RULES)
 
     async def _kept_samples(self) -> Samples:
         """Returns all samples that the new retention keeps, or raises."""

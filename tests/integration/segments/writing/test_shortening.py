@@ -3,6 +3,7 @@
 import asyncio
 import warnings
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
@@ -10,7 +11,7 @@ from tests.integration.segments.writing.looking import BOTH, INSURER, refused, v
 from tests.support.cli.commands import invoke
 from tests.support.cli.user import User
 from twinledger.client import Code, LedgerError, Permission, operations
-from twinledger.client.correcting import shortening
+from twinledger.client.correcting import alarm_rules, shortening
 from twinledger.client.internal.writing import PrivateWrite
 from twinledger.connectors import Outbox, Reading
 from twinledger.ledger.catalogue.steps import Step
@@ -79,6 +80,56 @@ def test_a_series_that_a_rule_reads_is_shortened_only_on_request(
     assert clinic.linearize() == height
     assert run(*shorten, "--ignore-rules").exit_code == 0
     assert values(clinic, twin) == [60]
+
+
+@pytest.fixture
+def shorten_own(site, clinic, new_twin, run, copy):
+    """Records a series that no other test has, and returns its names and what shortens it."""
+    twin = new_twin(model="")
+    series = twin.replace("-", "")
+    clinic.twins.record(twin, {series: [(site.now, 160)]}, readers=INSURER)
+    words = "twin", "shorten", twin, series, "--keep", "30d", "--copy", copy, "--yes"
+    return twin, series, lambda: run(*words)
+
+
+def add_rule(clinic, twin, reading):
+    rule = f'rule of-{twin} for twin "{twin}" when {reading} > 150 then raise racing'
+    return clinic.rules.add(rule, accept=True, ignore_rules=True).id
+
+
+@pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+@pytest.mark.parametrize("end", ["disabled", "replaced"])
+def test_a_rule_that_once_read_the_series_stops_the_shortening(clinic, shorten_own, end):
+    twin, series, shorten = shorten_own
+    version = add_rule(clinic, twin, f"telemetry.{series}")
+    if end == "disabled":
+        clinic.rules.disable(f"of-{twin}")
+    else:
+        add_rule(clinic, twin, "telemetry.weight")
+    assert f"{version} may have raised alarms" in shorten().output
+
+
+@pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+def test_a_rule_of_another_twin_stops_it_only_if_it_reads_along_a_relationship(
+    clinic, new_twin, shorten_own
+):
+    _, series, shorten = shorten_own
+    add_rule(clinic, new_twin(model=""), f"telemetry.{series}")
+    assert shorten().exit_code == 0
+    version = add_rule(clinic, new_twin(model=""), f"related(watches).telemetry.{series}")
+    other = new_twin(model="")
+    clinic.twins.record(other, {series: [(clinic.now_us, 160)]}, readers=INSURER)
+    with refused(Code.BAD_REQUEST, f"{version} may have raised alarms"):
+        clinic.twins.shorten(other, series, "30d", Path("unused"), dry_run=True)
+
+
+@pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+def test_too_many_earlier_versions_of_rules_stop_the_shortening(clinic, shorten_own, monkeypatch):
+    twin, _, shorten = shorten_own
+    for name in ("weight", "height"):
+        add_rule(clinic, twin, f"telemetry.{name}")
+    monkeypatch.setattr(alarm_rules, "_VERSIONS_MAX", 0)
+    assert "add --ignore-rules" in shorten().output
 
 
 def test_totals_of_the_kept_period_need_partial_and_those_of_later_hours_do_not(
