@@ -76,7 +76,7 @@ class Row(NamedTuple):
 
     @property
     def public_names(self) -> tuple[str, ...]:
-        """What `public` must list to declare it: its name or, for a property, each field's path."""
+        """The entries of `public` that declare it: its name, or the path of each field."""
         if self.kind != Kind.PROPERTY:
             return (self.name,)
         return tuple(_field_paths(self.name, decode(self.value)))

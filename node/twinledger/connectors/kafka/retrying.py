@@ -8,6 +8,7 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client import Ledger
+from twinledger.client.internal.writing import declared_paths
 from twinledger.connectors.kafka.batch import Batch
 from twinledger.connectors.kafka.clients import Cluster, End, Reader
 from twinledger.connectors.kafka.delivery import Delivery
@@ -16,7 +17,9 @@ from twinledger.connectors.kafka.messages import Mapper, Message
 from twinledger.connectors.kafka.partitions import survey
 from twinledger.connectors.kafka.positions import Outdated, Partition, Positions
 from twinledger.connectors.problems import Problems
+from twinledger.connectors.readings import Row
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import first_few
 
 _ATTEMPTS_MAX: Final = 8
@@ -74,6 +77,7 @@ class Retry:
         self._delivery = Delivery(
             ledger, cluster.settings.recording, self._letters, problems, Counter()
         )
+        self._declared = declared_paths(cluster.settings.recording.public)
         self._counts = Counter(recorded=0, rejected=0, empty=0, lost=0)
 
     async def run(self) -> dict[str, int]:
@@ -120,25 +124,43 @@ class Retry:
     async def _add(self, batch: Batch, record: Message, letter: Letter) -> None:
         note = letter.note
         if hindrance := self._hindrance(note):
-            self._problems.report(f"topic {note.topic}", hindrance)
-            batch.keep(record, letter)
-        elif message := letter.message if note.has_copy else await self._originals.of(note):
-            batch.add(record, Letter(note, message))
-        else:
+            self._keep(batch, record, letter, hindrance)
+            return
+        message = letter.message if note.has_copy else await self._originals.of(note)
+        if message is None:
             batch.counts["lost"] += 1
             error = LedgerError(Code.MESSAGES_LOST, f"offset {note.offset}, which was rejected")
             self._problems.report(str(Partition(note.topic, note.partition)), error)
+        elif exposure := self._exposure(note, message):
+            self._keep(batch, record, letter, exposure)
+        else:
+            batch.add(record, Letter(note, message))
+
+    def _keep(self, batch: Batch, record: Message, letter: Letter, reason: LedgerError) -> None:
+        self._problems.report(f"topic {letter.note.topic}", reason)
+        batch.keep(record, letter)
+
+    def _exposure(self, note: Note, message: Message) -> LedgerError | None:
+        """Once a mapping has lost its readers, any public reading may be one of its values."""
+        routes = self._mapper.routes[note.topic]
+        private = {route.name for route in routes if route.privacy}
+        public = {route.name for route in routes if not route.privacy}
+        if note.private <= private - public:
+            return None
+        names = set[str]()
+        for route, row, _ in self._mapper.items(message, 0):
+            if isinstance(row, Row) and not route.privacy:
+                names.update(row.public_names)
+        unlisted = sorted(map(path_name, names - self._declared))
+        if not unlisted:
+            return None
+        detail = "its messages had readers when they were rejected, and now would be public"
+        step = f"Name the readers again, or list {first_few(unlisted)} in recording.public."
+        return LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
 
     def _hindrance(self, note: Note) -> LedgerError | None:
-        if not (routes := self._mapper.routes.get(note.topic)):
+        if note.topic not in self._mapper.routes:
             return LedgerError(Code.CONFIG_INVALID, "no mapping has this topic any more")
-        public = {each.name for each in routes if not each.privacy}
-        has_lost_readers = note.private and not any(route.privacy for route in routes)
-        exposed = public if has_lost_readers else public & note.private
-        if undeclared := sorted(exposed.difference(self._cluster.settings.recording.public)):
-            detail = "its messages had readers when they were rejected, and now would be public"
-            step = f"Name the readers again, or list {first_few(undeclared)} in recording.public."
-            return LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
         for each in () if self._takes_uncertain else note.reasons:
             if each.code == Code.READING_UNCERTAIN:
                 return LedgerError(Code.READING_UNCERTAIN, message=each.reason)

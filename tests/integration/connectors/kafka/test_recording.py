@@ -81,6 +81,29 @@ def test_a_retry_publishes_what_had_readers_only_under_a_declared_name(plant):
         assert plant.command("retry")["recorded"] == recorded
 
 
+def test_a_retry_publishes_only_the_declared_fields_of_what_had_readers(plant):
+    plant.configure(status=PRIVATE)
+    late = f"{plant.twin}-late"
+    plant.send({"status": {"battery": 80, "diagnosis": "flu"}}, key=late)
+    plant.drain()
+    plant.client.twins.create(late)
+    fields = "status/battery", "status/diagnosis"
+    for names, recorded in ((["status"], 0), (fields[:1], 0), (fields, 1)):
+        plant.configure(status='property = "status"')
+        declare_public(plant, *names)
+        assert plant.command("retry")["recorded"] == recorded
+
+
+def test_a_retry_publishes_no_value_whose_mapping_got_another_name_without_readers(plant):
+    plant.configure(pulse=PRIVATE, weight=PRIVATE + "\noptional = true")
+    plant.pulses(1, key=(late := f"{plant.twin}-late"))
+    plant.drain()
+    plant.client.twins.create(late)
+    plant.configure(beats='value_at = "pulse"', weight=PRIVATE + "\noptional = true")
+    assert plant.command("retry")["recorded"] == 0
+    assert plant.client.twins.get(late).latest == {}
+
+
 @BOTH_KAFKAS
 def test_rejected_messages_are_listed_and_those_of_one_code_are_discarded(plant):
     def listed():
