@@ -90,6 +90,33 @@ def test_the_printed_command_closes_a_private_alarm_and_no_later_one(mirror: Mir
     assert "4 gaps" in user.type("alarm", "episodes", "cold", "vial", "--devnet", devnet)
 
 
+def test_time_out_of_range_over_erased_readings_needs_partial(mirror: MirrorRun):
+    user, devnet = User(TWINLEDGER_MIRROR__DIR=str(mirror.folder)), mirror.layout.path
+    excursion(mirror, "ampoule", 0, 12.25, readers=["member:utility"])
+    await_open(mirror, "ampoule", 12.25)
+    user.type("twin", "erase", "ampoule", "telemetry/heat", "--yes", "--devnet", devnet)
+    await_open(mirror, "ampoule")
+    words = "alarm", "time", "cold", "--twin", "ampoule", "--devnet", devnet
+    assert "--partial" in user.fail("ANSWER_INCOMPLETE", *words)
+    assert "erased" in user.type(*words, "--partial")
+    path = "/rules/utility/cold/time-out-of-range?twin=ampoule"
+    assert rest(mirror, path)["code"] == "ANSWER_INCOMPLETE"
+    assert rest(mirror, f"{path}&partial=true")["complete"] is False
+
+
+def test_a_mirror_that_lacks_blocks_gives_time_out_of_range_only_as_partial(
+    mirror: MirrorRun, tmp_path
+):
+    excursion(mirror, "barrel", 0, 9.5)
+    with MirrorRun(mirror.layout, tmp_path / "stopped") as stopped:
+        await_open(stopped, "barrel", 9.5)
+    excursion(mirror, "barrel", 1, 9.5)
+    user = User(TWINLEDGER_MIRROR__DIR=str(stopped.folder))
+    words = "alarm", "time", "cold", "--twin", "barrel", "--devnet", mirror.layout.path
+    assert "of the ledger's" in user.fail("ANSWER_INCOMPLETE", *words)
+    assert "held for 20 minutes" in user.type(*words, "--partial")
+
+
 def test_a_program_closes_a_missed_alarm_by_its_version_and_only_once(mirror: MirrorRun):
     excursion(mirror, "crate", 0, 9.5)
     await_open(mirror, "crate", 9.5)

@@ -100,7 +100,10 @@ def mirror_reader(
         raise LedgerError(Code.CONFIG_INVALID, "the profile names no key")
     with closing(Database.open(files.database)) as database:
         _require_mirror(database, files, connection)
-        print_warnings(_await_mirror(database, files, connection))
+        if lag := _await_mirror(database, files, connection):
+            if must_be_whole:
+                raise LedgerError(Code.ANSWER_INCOMPLETE, lag)
+            print_warnings([f"{lag}."])
         with closing(Lake(database, files.folder)) as lake:
             yield MirrorReader(database, IdentityName(identity.name), lake, must_be_whole)
 
@@ -118,19 +121,19 @@ def _require_mirror(database: Database, files: Files, connection: Connection) ->
         raise LedgerError(error.code, f"{error.detail}; {advice}") from None
 
 
-def _await_mirror(database: Database, files: Files, connection: Connection) -> list[str]:
-    """Waits until a running mirror has what the nodes have now. Returns warnings if it has not."""
+def _await_mirror(database: Database, files: Files, connection: Connection) -> str | None:
+    """Waits until a running mirror has what the nodes have now. Says so if it has not."""
     seconds = min(connection.timeout_seconds, _NODE_SECONDS_MAX)
     try:
         height = replace(connection, timeout_seconds=seconds).run(lambda ledger: ledger.catch_up())
     except LedgerError as error:
-        return [f"the mirror may lack the newest blocks. {error.summary}"]
+        return f"the mirror may lack the newest blocks. {error.summary.removesuffix('.')}"
     deadline = time.monotonic() + connection.timeout_seconds
     while True:
         with database.reading() as snapshot:
             reached = read_position(snapshot).height or 0
         if reached >= height:
-            return []
+            return None
         if read_running(files.folder) is None or time.monotonic() > deadline:
-            return [f"the mirror has {reached:,} of the ledger's {height:,} blocks."]
+            return f"the mirror has {reached:,} of the ledger's {height:,} blocks"
         time.sleep(_POLL_SECONDS)

@@ -106,6 +106,7 @@ def time_out_of_range(
     )
     period = _period(view, from_us, to_us)
     with opened_stores(view) as stores:
+        _refuse_lateness(view, stores)
         subjects, warnings = _subjects(view, stores, rule, twin_id)
         is_given = from_us is not None, from_us is not None or to_us is not None
         subjects = _cut(view, subjects, holding, period, is_given, warnings)
@@ -243,9 +244,11 @@ def _find_blind(view: View, subjects: Sequence[_Subject]) -> None:
             continue
         it.inputs = inputs
         for stale in track.backlog:
-            it.blind += [(stale.from_us, END_US if stale.column else stale.to_us, _UNDER_WAY)]
-        until_us = block_time_us(view, track.until_height) if track.until_height else END_US
-        it.blind += [(until_us, END_US, _ENDED)] * bool(track.until_height)
+            it.blind.append((stale.from_us, END_US if stale.column else stale.to_us, _UNDER_WAY))
+        until_us = END_US
+        if track.until_height:
+            until_us = block_time_us(view, track.until_height)
+            it.blind.append((until_us, END_US, _ENDED))
         if inputs.condition.has_samples:
             it.cut_us = min(until_us, inputs.end_us)
         for source in inputs.sources if it.store.is_private else ():
@@ -307,7 +310,7 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
     reasons = {reason for *ends, reason in it.blind if period.within(Period(*ends))}
     if _is_reopened(it):
         reasons.add(ERASED)
-    for reason in sorted(reasons - {_ENDED, _UNDER_WAY}):
+    for reason in sorted(reasons - {_ENDED}):
         _refuse_partial(view, it, reason)
     has_samples, sums = bool(it.inputs and it.inputs.condition.has_samples), []
     if has_samples and not it.times_us and not reasons:
@@ -349,6 +352,12 @@ def _is_reopened(subject: _Subject) -> bool:
     """Returns whether its period may lack erased readings between those that were checked."""
     sources = subject.inputs.sources if subject.inputs and subject.store.is_private else ()
     return any(subject.period.within(period) for source in sources for period in source.reopened)
+
+
+def _refuse_lateness(view: View, stores: list[Store]) -> None:
+    """Raises ANSWER_INCOMPLETE if whole blocks or twins are not checked, unless that is wanted."""
+    if view.must_be_whole and (causes := coverage.lateness(view, stores)):
+        raise LedgerError(Code.ANSWER_INCOMPLETE, message=causes[0])
 
 
 def _refuse_partial(view: View, subject: _Subject, reason: str) -> None:

@@ -1,6 +1,7 @@
 """Predictions from the SDK, through a node and its mirror, to REST and the command line."""
 
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 from click.testing import CliRunner
@@ -8,7 +9,16 @@ from click.testing import CliRunner
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.rig import DAY_US, HOUR_US, Rig
 from twinledger.cli.root import root
-from twinledger.client import Code, Identity, LedgerWarning, ModelHash, Profile, Role
+from twinledger.client import (
+    Code,
+    Identity,
+    Ledger,
+    LedgerError,
+    LedgerWarning,
+    ModelHash,
+    Profile,
+    Role,
+)
 from twinledger.client import operations as op
 from twinledger.client.reading.series import recorded_samples
 from twinledger.client.reading.series.recorded_samples import read_samples
@@ -61,6 +71,19 @@ def test_the_commands_list_and_score_and_escape_the_models_name(rig: Rig, predic
     assert run("list", "p-tank") == "p-alarm p-level"
     assert "mae 1 rmse 1 bias -1 skill 0.75" in run("score", "p-level")
     assert "caught 1 missed 0 hindsight 0 mean lead 1:00:00" in run("score", "p-alarm")
+
+
+def test_a_score_without_a_node_to_ask_for_the_newest_block_needs_partial(
+    rig: Rig, predicted, tmp_path
+):
+    Identity(rig.node.admin.identity, rig.node.key).save(tmp_path / "key")
+    replace(Profile.of_genesis(rig.node.genesis), key=tmp_path / "key").save(tmp_path / "p.toml")
+    words = ["prediction", "score", "p-level", "--profile", str(tmp_path / "p.toml")]
+    words += ["--database", rig.database_url]
+    with patch.object(Ledger, "catch_up", side_effect=LedgerError(Code.CONNECTION_LOST)):
+        refusal, partial = (CliRunner().invoke(root, [*words, *it]) for it in ([], ["--partial"]))
+    assert (refusal.exit_code > 0, "ANSWER_INCOMPLETE" in refusal.stderr) == (True, True)
+    assert (partial.exit_code, "may lack the newest blocks" in partial.stderr) == (0, True)
 
 
 def test_an_input_leaves_out_samples_that_arrive_while_it_is_read(rig: Rig, monkeypatch):

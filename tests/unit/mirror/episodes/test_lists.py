@@ -1,6 +1,7 @@
 """What readers get of episodes and their alarms, by their rights."""
 
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 
@@ -16,6 +17,7 @@ from twinledger.mirror.alarms.closing_times import NOT_YET
 from twinledger.mirror.alarms.coverage import UNDER_WAY, waits_for
 from twinledger.mirror.episodes.checking import forget_episodes
 from twinledger.mirror.episodes.stores import destroy_private
+from twinledger.mirror.episodes.tracks import Stale, Track
 from twinledger.twins.access_rules import Permission
 
 pytestmark = pytest.mark.slow
@@ -145,6 +147,30 @@ def test_time_out_of_range_is_refused_over_readings_that_the_asker_lacks(private
         ask(private, whole_time, identity=GUEST)
     assert ask(private, whole_time).held_us == 20 * MINUTE_US
     assert not ask(private, whole_time, from_us=at(100), to_us=at(200)).complete  # no readings
+
+
+def test_time_out_of_range_is_refused_until_the_mirror_has_checked_the_readings(public):
+    public.adopt()
+    public.send(spell(0, 20, 12.25))
+    with pytest.raises(LedgerError, match=r"ANSWER_INCOMPLETE.*not yet checked.*--partial"):
+        ask(public, whole_time, settles=False)
+    assert ask(public, whole_time).held_us == 20 * MINUTE_US
+
+
+def test_time_out_of_range_is_refused_over_a_period_that_is_checked_again(public):
+    public.adopt()
+    public.send(spell(0, 20, 12.25))
+    assert ask(public, whole_time).complete
+
+    def with_backlog(view, **period):
+        backlog = [Stale(as_recorded=False, column="", from_us=at(5), to_us=at(10))]
+        read = Track.of_row
+        with patch.object(Track, "of_row", lambda row: replace(read(row), backlog=backlog)):
+            return whole_time(view, **period)
+
+    with pytest.raises(LedgerError, match=r"ANSWER_INCOMPLETE.*box.*still working.*--partial"):
+        ask(public, with_backlog)
+    assert ask(public, with_backlog, from_us=at(10), to_us=at(20)).held_us == 10 * MINUTE_US
 
 
 def test_who_is_no_reader_gets_the_same_warning_with_and_without_a_private_alarm(private):
