@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cli.user import User, printed
+from tests.support.cli.user import User, printed, until
 from tests.support.nodes.devnets import start_older_nodes
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -96,7 +96,10 @@ def test_an_upgrade_whose_height_passes_during_the_vote_is_proposed_again(
     height = answer(user, "consortium", "show", *access)["height"]
     for number in range(height, 3):
         user.type("twin", "create", f"pump-{number}", *access)
-    assert "height passed" in user.type("consortium", "proposals", *access)
+    until(
+        lambda: "height passed" in user.type("consortium", "proposals", *access),
+        "the block before the upgrade is certified",
+    )
     refused = user.fail("PROTOCOL_NOT_LATER", *printed(Step.VOTE, output, member="maintenance"))
     assert "Proposal 2 is made" in user.follow(Step.PROPOSE_PROTOCOL, refused)
     far = user.type("consortium", "plan", "protocol", 2, 1_000_000, *access)
