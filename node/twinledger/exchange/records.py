@@ -75,7 +75,7 @@ class TwinEntry:
         units: The units that the file states, by path.
         texts: By path, the cells whose values are usually spelled otherwise, such as ``2.50``.
         has_stored_model: Whether `model` is as a ledger stores it, and so never a short name.
-        is_archived: Whether it comes from an archive, so that nobody has typed its id.
+        has_typed_id: Whether its id may be mistyped, unlike one from an archive.
     """
 
     position: Position
@@ -89,7 +89,7 @@ class TwinEntry:
     units: Mapping[str, Units] = field(default_factory=dict)
     texts: Mapping[str, str] = field(default_factory=dict)
     has_stored_model: bool = False
-    is_archived: bool = False
+    has_typed_id: bool = True
 
 
 class RelationshipEntry(NamedTuple):
@@ -197,7 +197,7 @@ class SampleRun:
         sensor_affixes: Those with its sensor, if its name does not show whose series it is.
         is_private: Whether it was exported from a private series, and must not become public.
         keep_days: The retention that it had there, where 0 is for ever; None if unknown.
-        is_editable: Whether it is from a ledger, but in a table that users may have edited.
+        has_typed_id: Whether its twin's id and its name may be mistyped.
     """
 
     file: str
@@ -218,7 +218,7 @@ class SampleRun:
     sensor_affixes: Affixes | None = field(default=None, compare=False)
     is_private: bool = False
     keep_days: int | None = None
-    is_editable: bool = field(default=False, compare=False)
+    has_typed_id: bool = field(default=True, compare=False)
 
     def add_prefix(self, prefix: str) -> None:
         """Puts a sensor's name, with its separator, before the series' name."""

@@ -36,6 +36,7 @@ from twinledger.client import (
     SyncLedger,
     Timestamp,
     connect,
+    connect_sync,
 )
 from twinledger.client import operations as op
 from twinledger.client.delivery.ending import PROGRAM
@@ -136,6 +137,8 @@ def lie(forging: random.Random | None, method: str, answer: Any) -> Any:
             for series in (each for twin in answer.twins for each in twin.series):
                 series.Clear()
                 series.has_public = True
+        case "FindPrivateNames":
+            answer.Clear()
         case "Simulate":
             answer.receipt.outcome, answer.receipt.code = "COMMITTED", ""
         case "GetTwin":
@@ -329,6 +332,21 @@ def test_no_secret_gets_out_of_an_outbox(scene: Scene, tmp_path: Path):
     asyncio.run(asyncio.wait_for(run(), ANSWER_SECONDS))
     codes = {str(each.value): each.error.code for each in read_rejections(path)}
     scene.check({each: codes.get(str(each.content), "") for each in scene.writes})
+
+
+@seeds
+@own_node
+def test_no_import_creates_a_mistyped_twin_with_a_private_name(scene: Scene, tmp_path: Path):
+    table = tmp_path / "table.csv"
+    table.write_text(f"time,twin,series,value\n2025-03-01T08:00:00Z,patient-1074,pulse,{SECRET}\n")
+    with (
+        connect_sync(profile=scene.profile, identity=scene.site.admin, discover=False) as ledger,
+        pytest.raises(LedgerError, match=r"may be mistyped.*--public"),
+    ):
+        ledger.imports.load(table, create_missing=True)
+    assert "LedgerService.FindPrivateNames" in scene.methods or scene.is_up
+    assert not any(SECRET.encode() in each.received for each in scene.others)
+    assert scene.ledger.linearize() == scene.first_height
 
 
 @seeds

@@ -2,7 +2,16 @@
 
 import pytest
 
-from tests.support.exchange.epcis import declared, event, measuring, new_box, packing, related
+from tests.support.exchange.epcis import (
+    declared,
+    document,
+    event,
+    measuring,
+    new_box,
+    packing,
+    related,
+)
+from twinledger import testing
 from twinledger.client import Code, LedgerError
 from twinledger.client.importing.delivery import Delivery
 from twinledger.client.importing.epcis import things
@@ -208,3 +217,17 @@ def test_the_plan_counts_a_reading_of_two_events_as_merged(load):
     readings = made.accounts["readings"]
     assert (readings.read, readings.new, readings.merged) == (5, 4, 1)
     assert "include 2 samples with events and facts" in str(made)
+
+
+def test_a_reading_that_is_private_on_another_thing_begins_on_a_new_one_only_with_public(tmp_path):
+    (_, known_id), (mistyped, mistyped_id) = new_box(), new_box()
+    file = document(tmp_path, measuring(6, mistyped, {5: 5.0}))
+    with testing.TestLedger(["maker"], protocol=3) as ledger:
+        maker = ledger.client()
+        maker.twins.create(known_id)
+        maker.twins.record(known_id, {"temperature": [(ledger.now, 4.0)]}, readers=[])
+        with pytest.raises(LedgerError, match=r"may be mistyped.*--public"):
+            maker.imports.load(file)
+        assert [twin.id for twin in maker.twins.summaries()] == [known_id]
+        maker.imports.load(file, public=True)
+        assert maker.twins.get(mistyped_id).latest["temperature"] == 5.0

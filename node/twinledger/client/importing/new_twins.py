@@ -73,5 +73,5 @@ def _properties(twins: Mapping[str, Sequence[TwinEntry]]) -> Iterator[tuple[str,
     """Does the same for properties."""
     for twin_id, entries in twins.items():
         for entry in entries:
-            if not entry.is_archived:
+            if entry.has_typed_id:
                 yield from ((twin_id, name) for name in (*entry.reported, *entry.desired))

@@ -380,7 +380,7 @@ class Staging:
         if len(series.fuller_names) < _FULLER_NAMES_MAX:
             series.fuller_names.update(run.fuller_names)
         series.is_from_ledger |= run.is_from_ledger
-        series.has_typed_id |= run.is_editable or not run.is_from_ledger
+        series.has_typed_id |= run.has_typed_id
         series.was_private |= run.is_private
         if run.is_private and run.keep_days not in series.retentions:
             series.retentions |= {run.keep_days}

@@ -22,7 +22,7 @@ _ID_LENGTH_MAX: Final = 200
 
 
 class PrivateNames(NamedTuple):
-    """What a member has in private, or is about to.
+    """The names that a member has in private, or is about to.
 
     Attributes:
         twins: A twin for each of the names that is private; empty if the caller may not see it.

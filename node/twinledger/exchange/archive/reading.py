@@ -315,7 +315,7 @@ def _twin(position: Position, entry: Any) -> TwinEntry:
         _field(entry, "retired", bool, False),
         _field(entry, "successor", str, ""),
         has_stored_model=True,
-        is_archived=True,
+        has_typed_id=False,
     )
 
 

@@ -74,6 +74,7 @@ def runs_of(file: str, first_line: int, lines: Sequence[str]) -> Iterator[Sample
         stop = start + len([*rows])
         if key not in runs:
             runs[key] = SampleRun(file, key[0], key[1].strip('"'), [], [], [], is_from_ledger=True)
+            runs[key].has_typed_id = False
         run = runs[key]
         run.times_us += times_us[start:stop]
         run.values += values[start:stop]

@@ -271,7 +271,6 @@ def _runs(table: Table, block: Block, times: Times) -> Iterator[Record]:
                 continue
             if key not in runs:
                 runs[key] = SampleRun(table.name, key[0], key[1], [], [], [], is_from_ledger=True)
-                runs[key].is_editable = True
                 runs[key].keep_days = keep_days(str(keep[0])) if keep else None
             runs[key].times_us.append(times.times_us[index])
             runs[key].values.append(value)

@@ -24,6 +24,7 @@ from twinledger.ledger.names import PropertyPath, Section, TwinId
 from twinledger.ledger.state import CountedState
 from twinledger.twins import state_keys, tallies
 from twinledger.twins.operations.public_names import first_new_path
+from twinledger.twins.private.names import at_and_above
 from twinledger.twins.records import Action
 from twinledger.v1 import content_pb2, operation_pb2, telemetry_pb2
 
@@ -196,7 +197,7 @@ class PutPaths:
     def __init__(self, puts: Iterable[tuple[str, str]]) -> None:
         """Takes the twin and the path of each put."""
         self._paths = {f"{twin_id}/{path}" for twin_id, path in puts}
-        self._above = {above for each in self._paths for above in _at_and_above(each)}
+        self._above = {above for each in self._paths for above in at_and_above(each)}
 
     @classmethod
     def of(cls, operations: Sequence[parsed.ParsedOperation]) -> PutPaths:
@@ -209,13 +210,7 @@ class PutPaths:
         if not self._paths:
             return False
         whole = f"{twin_id}/{path}"
-        return whole in self._above or not self._paths.isdisjoint(_at_and_above(whole))
-
-
-def _at_and_above(path: str) -> Iterator[str]:
-    while path:
-        yield path
-        path = path.rpartition("/")[0]
+        return whole in self._above or not self._paths.isdisjoint(at_and_above(whole))
 
 
 def kept_out(code: Code, operation: int, subject: str = "") -> LedgerError:

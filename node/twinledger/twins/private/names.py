@@ -1,8 +1,7 @@
 """Matches the names that a new twin would publish against names that are private elsewhere."""
 
 from collections import defaultdict
-from collections.abc import Iterable
-from itertools import accumulate
+from collections.abc import Iterable, Iterator
 
 
 def private_twins(names: Iterable[str], private: Iterable[tuple[str, str]]) -> dict[str, str]:
@@ -16,15 +15,18 @@ def private_twins(names: Iterable[str], private: Iterable[tuple[str, str]]) -> d
         first_twins.setdefault(private_name, twin_id)
     twins_below = defaultdict[str, list[str]](list)
     for private_name, twin_id in first_twins.items():
-        for folder in _at_and_above(private_name):
+        for folder in at_and_above(private_name):
             twins_below[folder].append(twin_id)
     matches = {}
     for name in names:
-        twins_above = [first_twins[path] for path in _at_and_above(name) if path in first_twins]
+        twins_above = [first_twins[path] for path in at_and_above(name) if path in first_twins]
         if twin_ids := twins_above or twins_below.get(name):
             matches[name] = twin_ids[0]
     return matches
 
 
-def _at_and_above(path: str) -> Iterable[str]:
-    return accumulate(path.split("/"), lambda folder, segment: f"{folder}/{segment}")
+def at_and_above(path: str) -> Iterator[str]:
+    """Yields a path, and then each folder above it."""
+    while path:
+        yield path
+        path = path.rpartition("/")[0]

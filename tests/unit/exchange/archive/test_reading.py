@@ -75,7 +75,8 @@ def test_version_1_is_read_for_ever(tmp_path: Path, is_unpacked: bool) -> None:
     assert "Authors and proofs stay with the old chain" in str(provenance)
     assert "all identities of the importing member can read all of each" in str(opened)
     values = {"a/b": 5, "c": 5.0, "d": b"hi", "e": Timestamp(7)}
-    stored = partial(TwinEntry, has_stored_model=True, is_archived=True)
+    stored = partial(TwinEntry, has_stored_model=True, has_typed_id=False)
+    run = partial(SampleRun, has_typed_id=False)
     twins, samples, later = "a/twins.jsonl", "a/samples.csv", MARCH + 3_600_000_000
     assert repr(records) == repr(
         [
@@ -85,8 +86,8 @@ def test_version_1_is_read_for_ever(tmp_path: Path, is_unpacked: bool) -> None:
             stored(Position(twins, 1), "AHU_.201", "", values, {"c": [None]}),
             stored(Position(twins, 2), "tank", "dtmi:utility:Tank;1", {}, {}, True, "AHU_.201"),
             RelationshipEntry(Position("a/relationships.jsonl", 1), "AHU_.201", "feeds", "tank"),
-            SampleRun(samples, "AHU_.201", "-x", [MARCH, later], ["on, 5", None], [2, 5], True),
-            SampleRun(
+            run(samples, "AHU_.201", "-x", [MARCH, later], ["on, 5", None], [2, 5], True),
+            run(
                 samples,
                 "AHU_.201",
                 "flow",

@@ -123,7 +123,9 @@ class SampleStager:
             by_file[position.file].append((*sample, position.line))
         for file, own in by_file.items():
             times_us, values, lines = map(list, zip(*own, strict=True))
-            self._staging.add(SampleRun(file, *key, times_us, values, lines, is_from_ledger, unit))
+            run = SampleRun(file, *key, times_us, values, lines, is_from_ledger, unit)
+            run.has_typed_id = not is_from_ledger
+            self._staging.add(run)
 
     def correct_counts(self, comparison: Comparison) -> None:
         """Makes the plan count the samples of the files, and only those."""

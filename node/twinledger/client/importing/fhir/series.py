@@ -188,7 +188,7 @@ class SeriesComparison:
         comparison, key = self._comparison, (series.twin_id, series.name)
         staging, runs = comparison.staging, dict[str, SampleRun]()
         for result, (file, line) in new:
-            empty = SampleRun(file, *key, [], [], [], is_from_ledger=True)
+            empty = SampleRun(file, *key, [], [], [], is_from_ledger=True, has_typed_id=False)
             run = runs.setdefault(file, empty)
             run.times_us.append(result.time_us)
             run.values.append(result.value)
