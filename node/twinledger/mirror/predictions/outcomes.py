@@ -46,13 +46,18 @@ class Outcomes(NamedTuple):
         return Log.of(self.view, self.twin_id, SERIES_PREFIX + self.series, self.counted)
 
     def gaps(self, period: Period) -> tuple[Gap, ...] | None:
-        """Returns what the reader lacks of a period; None if that is all of it."""
-        if self.is_visible:
-            bound = bindings.find(self.view, self.twin_id, SERIES_PREFIX + self.series)
-            if bound and bindings.needs_extra(self.view, bound.bindings):
-                return gaps.of_series(self.view, bound, period)
-            with suppress_codes(Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
-                return samples.gaps_in(self.view, self.twin_id, SERIES_PREFIX + self.series, period)
+        """Returns what the reader lacks of a period; None if it may read nothing."""
+        if not self.is_visible:
+            return None
+        key = SERIES_PREFIX + self.series
+        bound = bindings.find(self.view, self.twin_id, key)
+        if bound is None:
+            return samples.gaps_in(self.view, self.twin_id, key, period)
+        is_erased = all(binding.erased for binding in bound.bindings)
+        if is_erased or bindings.needs_extra(self.view, bound.bindings):
+            return gaps.of_series(self.view, bound, period)
+        with suppress_codes(Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
+            return samples.gaps_in(self.view, self.twin_id, key, period)
         return None
 
     def within(self, period: Period, most: int) -> list[Recorded]:

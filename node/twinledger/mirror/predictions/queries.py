@@ -142,7 +142,10 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
     gaps = [Outcomes(view, target.twin_id, each).gaps(_period(stored)) for each in names]
     readable = None not in gaps
     all_gaps = merged(gap for own in gaps for gap in own or ())
-    if view.must_be_whole and readable:
+    if view.must_be_whole:
+        if not readable:
+            detail = f"you may not read the outcomes of {target.twin_id}"
+            raise LedgerError(Code.ANSWER_INCOMPLETE, detail)
         refuse_figures(all_gaps, f"the outcomes of {target.twin_id}")
         missing_in(view, _period(stored), target.twin_id)
     every = [point for each in compared.values() for point in each]
@@ -154,7 +157,7 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
         converter.unit if readable else "",
         tuple(listed),
         skipped,
-        complete and view.history_from <= 1 and not any(gaps),
+        complete and readable and view.history_from <= 1 and not all_gaps,
         scoring.score_forecasts(every) if is_forecast else None,
         None if is_forecast else _anomalies(view, stored, readable=readable),
         _points(stored, every),

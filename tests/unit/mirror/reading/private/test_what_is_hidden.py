@@ -11,7 +11,7 @@ from tests.unit.mirror.reading.private.tanks import BOTH, OWN, T0, Site, where
 from twinledger.cli.mirror.asking import MirrorReader
 from twinledger.client import Cursor
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.roles import Role
@@ -227,6 +227,23 @@ def test_a_score_over_a_gap_is_refused(site, kind):
     with refused(Code.ANSWER_INCOMPLETE):
         site.ask(whole(score), "seer", by=OTHER)
     assert kinds(site.ask(score, "seer", by=OTHER)) == [kind]
+
+
+@pytest.mark.parametrize(
+    ("is_erased", "cause"), [(True, "were erased"), (False, "you may not read the outcomes")]
+)
+def test_a_score_without_any_outcome_is_refused_with_its_cause(site, is_erased, cause):
+    site.files.record({site.bind("vat", BOTH if is_erased else OWN): [(T0, 1.0)]})
+    if is_erased:
+        site.run(op.erase_series("vat", ["level"]))
+    made = forecast({T0: 1.0}, twin="vat")
+    value = replace(made, target=replace(made.target, series="level")).to_value()
+    site.run(op.create_twin("seer", set={"prediction": value}))
+    site.kept.catch_up()
+    with pytest.raises(LedgerError, match=f"ANSWER_INCOMPLETE.*{cause}"):
+        site.ask(whole(score), "seer", by=OTHER)
+    card = site.ask(score, "seer", by=OTHER)
+    assert (card.complete, card.readable) == (False, is_erased)
 
 
 def test_a_wholly_private_twin_is_unranked_but_fails_its_members_figures(site):
