@@ -328,7 +328,7 @@ def _exposure(view: View, it: _Subject) -> TwinExposure:
             for state, reason, number, sum_us, first_us, last_us, ended, gaps_us in all_rows(
                 it.store.connection, query, *it.near(part, as_recorded=as_recorded)
             ):
-                if state == State.UNKNOWN and not as_recorded:
+                if state in (State.UNKNOWN, State.FAILED) and not as_recorded:
                     _refuse_partial(view, it, reason)
                 if state != State.HELD:
                     reasons.update([] if as_recorded else [reason])

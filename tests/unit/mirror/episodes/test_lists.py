@@ -149,6 +149,14 @@ def test_time_out_of_range_is_refused_over_readings_that_the_asker_lacks(private
     assert not ask(private, whole_time, from_us=at(100), to_us=at(200)).complete  # no readings
 
 
+def test_time_out_of_range_is_refused_over_a_reading_on_which_the_rule_fails(public):
+    public.adopt()
+    public.send([(0, 12.0), (10, "ERR"), (20, 12.0), (30, 4.0)])
+    with pytest.raises(LedgerError, match=r"ANSWER_INCOMPLETE.*box is not checked.*--partial"):
+        ask(public, whole_time)
+    assert ask(public, whole_time, from_us=at(20), to_us=at(30)).held_us == 10 * MINUTE_US
+
+
 def test_time_out_of_range_is_refused_until_the_mirror_has_checked_the_readings(public):
     public.adopt()
     public.send(spell(0, 20, 12.25))
