@@ -215,9 +215,12 @@ class Batch:
                 reasons[_reason(error, series)] = None
             elif isinstance(row, Row):
                 settled.add(label_of(route, row, number))
-        private = {each.name for each in self._mapper.routes[message.topic] if each.privacy}
+        routes = self._mapper.routes[message.topic]
+        private = {each.name for each in routes if each.privacy}
+        public = {each.path for each in routes if not each.privacy}
         if earlier := entry.earlier:  # wrong mappings must cost neither its copy nor its protection
             private |= earlier.private
+            public = earlier.public if earlier.private else public
             for span in earlier.spans:
                 times[span[:2]] += span.first_us, span.last_us
                 keep_days.setdefault(span[:2], span.keep_days)
@@ -236,6 +239,7 @@ class Batch:
             has_all_spans=None not in times and len(spans) <= _SERIES_NOTED_MAX,
             has_copy=not earlier or earlier.has_copy,
             private=private,
+            public=public,
         )
 
 

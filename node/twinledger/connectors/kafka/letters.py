@@ -58,6 +58,7 @@ class Note(BaseModel):
         spans: The series whose erasure destroys the copy.
         has_all_spans: Whether the message has no readings but those.
         private: The templates of its topic's series that had readers.
+        public: The paths of the routes that had none then. Notes of release 1.2.0 list none.
         has_copy: Whether the letter has the message. Otherwise a retry reads the original.
         erased: Whether this replaces an earlier letter, to destroy its copy.
         stands_for: The offset of that letter, if it had other readings to retry; else -1.
@@ -77,6 +78,7 @@ class Note(BaseModel):
     spans: list[Span]
     has_all_spans: bool
     private: set[str]
+    public: set[str] = set()
     has_copy: bool = True
     erased: bool = False
     stands_for: int = -1

@@ -63,6 +63,7 @@ class Route:
 
     Attributes:
         rank: How many earlier mappings of its topic have the same templates and paths.
+        path: Says which part of a message it records under which name.
         absences: The messages without its value; -1 once there has been one.
         is_flat: Whether it makes one sample from the key and the outermost fields of an object.
     """
@@ -71,6 +72,7 @@ class Route:
         self.mapping, self.rank, self.absences = mapping, rank, 0
         self.name = mapping.series or mapping.property or ""
         self.kind = Kind.SAMPLE if mapping.series else Kind.PROPERTY
+        self.path = f"{self.name} from {mapping.each_at or ''}:{mapping.value_at or ''}"
         self.is_bare = mapping.is_bare()
         example = Reading("any", "any", 0, 0, readers=mapping.readers, keep=mapping.keep)
         self.privacy = privacy_of(example, usual)

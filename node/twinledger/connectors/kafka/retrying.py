@@ -141,21 +141,18 @@ class Retry:
         batch.keep(record, letter)
 
     def _exposure(self, note: Note, message: Message) -> LedgerError | None:
-        """Once a mapping has lost its readers, any public reading may be one of its values."""
-        routes = self._mapper.routes[note.topic]
-        private = {route.name for route in routes if route.privacy}
-        public = {route.name for route in routes if not route.privacy}
-        if note.private <= private - public:
+        """A message that had readers publishes only what it would have then, or is declared."""
+        if not note.private:
             return None
         names = set[str]()
         for route, row, _ in self._mapper.items(message, 0):
-            if isinstance(row, Row) and not route.privacy:
+            if isinstance(row, Row) and not route.privacy and route.path not in note.public:
                 names.update(row.public_names)
-        unlisted = sorted(map(path_name, names - self._declared))
+        unlisted = first_few(sorted(map(path_name, names - self._declared)))
         if not unlisted:
             return None
-        detail = "its messages had readers when they were rejected, and now would be public"
-        step = f"Name the readers again, or list {first_few(unlisted)} in recording.public."
+        detail = f"its messages had readers when they were rejected, and {unlisted} would be public"
+        step = "Name readers for that, or list it in recording.public."
         return LedgerError(Code.CONFIG_INVALID, detail, next_step=step)
 
     def _hindrance(self, note: Note) -> LedgerError | None:

@@ -94,14 +94,23 @@ def test_a_retry_publishes_only_the_declared_fields_of_what_had_readers(plant):
         assert plant.command("retry")["recorded"] == recorded
 
 
-def test_a_retry_publishes_no_value_whose_mapping_got_another_name_without_readers(plant):
-    plant.configure(pulse=PRIVATE, weight=PRIVATE + "\noptional = true")
-    plant.pulses(1, key=(late := f"{plant.twin}-late"))
+@pytest.mark.parametrize(
+    ("mappings", "recorded"),
+    [
+        ({"battery": 'value_at = "pulse"'}, 0),
+        ({"beats": 'value_at = "pulse"', "pulse": f'value_at = "battery"\n{PRIVATE}'}, 0),
+        ({"battery": "", "heart": f'value_at = "pulse"\n{PRIVATE}'}, 1),
+    ],
+)
+def test_a_retry_publishes_only_the_fields_that_were_public_before(plant, mappings, recorded):
+    plant.configure(pulse=PRIVATE, battery="")
+    plant.send({"pulse": 61, "battery": 80}, key=(late := f"{plant.twin}-late"))
     plant.drain()
     plant.client.twins.create(late)
-    plant.configure(beats='value_at = "pulse"', weight=PRIVATE + "\noptional = true")
-    assert plant.command("retry")["recorded"] == 0
-    assert plant.client.twins.get(late).latest == {}
+    plant.client.twins.record(late, {"battery": [(plant.now_ms * 1000 - 1, 90)]})
+    plant.configure(**mappings)
+    assert plant.command("retry")["recorded"] == recorded
+    assert plant.values("battery", twin=late) == ([80, 90] if recorded else [90])
 
 
 @BOTH_KAFKAS
