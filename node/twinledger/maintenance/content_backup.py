@@ -3,7 +3,7 @@
 They are read from the node's disk, and no call returns them: the operator who may ask a node for a
 backup need not be one of their readers.
 
-    private/key            a random secret, sealed with the operator's passphrase
+    private/key            the member's name, and a random secret sealed with the passphrase
     private/content/       the items, encrypted as on the node
     private/content-keys/  their keys, each encrypted with that secret
 """
@@ -20,6 +20,8 @@ from twinledger.files import durable, paths, platform
 from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.key_file import Purpose, StoredKey
+from twinledger.ledger.names import owner_of
+from twinledger.ledger.untrusted import printable
 from twinledger.maintenance.backup_folder import backup_invalid
 from twinledger.node.configuration import Configuration
 from twinledger.node.remedies import require_data
@@ -76,7 +78,7 @@ def back_up_content(settings: Configuration, backup: Path, passphrase: bytes) ->
             if is_encrypted(backup):
                 secret = _read_secret(backup, passphrase)
             else:
-                secret = _create_secret(backup, passphrase)
+                secret = _create_secret(backup, owner_of(settings.node.id), passphrase)
             began_us = platform.now_us()
             count = copying.back_up(store, _folders(backup, secret))
     # A full or read-only disk must not spoil the backup. The node's alert then reports it as old.
@@ -100,6 +102,14 @@ def check_passphrase(backup: Path, passphrase: bytes) -> None:
     """Raises KEY_LOCKED if a backup has another passphrase."""
     if is_encrypted(backup):
         _read_secret(backup, passphrase)
+
+
+def require_member(backup: Path, member: str) -> None:
+    """Raises BACKUP_INVALID if its content is another member's. Release 1.2.0 named none."""
+    if is_encrypted(backup) and (holder := _read_key(backup).name) != member:
+        detail = f"{backup} has the private content of {printable(holder)}, not that of {member}"
+        step = "Name a backup of your own member's node."
+        raise LedgerError(Code.BACKUP_INVALID, detail, next_step=step)
 
 
 def unlock_content(backup: Path, ask: AskPassphrase) -> UnlockedContent:
@@ -158,20 +168,24 @@ def _stopped(settings: Configuration) -> AbstractContextManager[None]:
     return held(data) if paths.is_dir(data / "log") else nullcontext()
 
 
-def _create_secret(backup: Path, passphrase: bytes) -> bytes:
-    key = StoredKey(Purpose.BACKUP, "backup", b"", os.urandom(_SECRET_BYTES))
+def _create_secret(backup: Path, member: str, passphrase: bytes) -> bytes:
+    key = StoredKey(Purpose.BACKUP, member, b"", os.urandom(_SECRET_BYTES))
     write_key(backup / PRIVATE / _KEY, key, passphrase)
     return key.private_key
 
 
 def _read_secret(backup: Path, passphrase: bytes) -> bytes:
+    key = replace(_read_key(backup), name=str(backup / PRIVATE / _KEY))
+    return key.opened(passphrase).private_key
+
+
+def _read_key(backup: Path) -> StoredKey:
     """Unlike `read_key`, this accepts any permissions: the medium may be unable to keep them."""
     path = backup / PRIVATE / _KEY
     try:
-        key = StoredKey.decode(read_file(path, Code.BACKUP_INVALID).decode(errors="replace"))
+        return StoredKey.decode(read_file(path, Code.BACKUP_INVALID).decode(errors="replace"))
     except LedgerError as error:
         raise backup_invalid(f"{path}: {error.detail}") from error
-    return replace(key, name=str(path)).opened(passphrase).private_key
 
 
 def _chain_id(settings: Configuration) -> bytes:
@@ -183,6 +197,7 @@ def _store(settings: Configuration, backup: Path) -> copying.Folders:
     own = _chain_id(settings)
     if own != chain_id_of(read_file(backup / "genesis.json", Code.BACKUP_INVALID)):
         raise backup_invalid(f"{backup} is of another chain than the node {settings.node.id}")
+    require_member(backup, owner_of(settings.node.id))
     data = settings.node.data_dir
     if paths.exists(data) and data.stat().st_uid != os.geteuid():
         detail = f"run this as the user who owns {data}, or the node could not use the new files"

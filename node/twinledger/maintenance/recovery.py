@@ -63,7 +63,12 @@ from twinledger.ledger.names import MemberName, owner_of
 from twinledger.maintenance.auditing.content import is_holder, settings_of
 from twinledger.maintenance.backup import batches, log_entries, restore_backup
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
-from twinledger.maintenance.content_backup import copy_content, has_content, node_has_content
+from twinledger.maintenance.content_backup import (
+    copy_content,
+    has_content,
+    node_has_content,
+    require_member,
+)
 from twinledger.maintenance.joining import JOIN_FILE
 from twinledger.maintenance.node_folder import config_text, new_config
 from twinledger.maintenance.recovery_files import check_complete
@@ -510,7 +515,7 @@ def make_folder(
     listen: tuple[str | None, str | None],
     *,
     old_config: Path | None = None,
-    has_backup: bool = False,
+    backup: Path | None = None,
     no_content: bool = False,
 ) -> FreshNode:
     """Writes node.toml, genesis.json, recovery.json and the data folder of a fresh node.
@@ -523,7 +528,7 @@ def make_folder(
         listen: The client and peer addresses to listen on; None for the recorded ones.
         old_config: The settings of an old node of the member. Its content is copied, and so is that
             of the member's node beside `data`, since either may have what the other lacks.
-        has_backup: Whether the caller will restore a backup's content too.
+        backup: A backup whose content the caller will restore too.
         no_content: Whether to copy nothing, and accept that the fresh node lacks content.
 
     Raises:
@@ -541,11 +546,13 @@ def make_folder(
     if founding.chain_id != recovery.chain_id:
         raise LedgerError(Code.GENESIS_MISMATCH, f"{genesis} is not that of the recovery")
     member, chain_id = owner_of(record.node_id), recovery.chain_id
+    if backup:
+        require_member(backup, member)
     holders = [] if no_content else _holders(data, old_config, member, chain_id)
     # Before the data folder, so that the command can be repeated if the disk fills.
     counts = [copy_content(holder, settings, chain_id) for holder in holders]
     with survivor(data, folder) if data else nullcontext() as old:
-        if not (no_content or has_backup or node_has_content(settings, chain_id)):
+        if not (no_content or backup or node_has_content(settings, chain_id)):
             _require_no_content(member, old, recovery.fork.height)
         height = begin_folder(settings.node.data_dir, raw, record.node_id, recovery, old)
     write_new_file(folder / "genesis.json", raw)

@@ -7,6 +7,8 @@ from pathlib import Path
 from tests.support.cli.user import User, printed, until
 from tests.support.nodes.single_node import free_address
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.maintenance.content_backup import back_up_content
+from twinledger.node.configuration import load
 
 UP = "the node is up"
 
@@ -125,6 +127,26 @@ def test_a_recovery_from_a_backup_brings_its_content_back_or_is_refused(
     with user.follow_until(Step.RUN_NODE, applied, UP):
         read = ("twin", "get", "pump-7", "--profile", "recovered")
         until(lambda: "4217" in user.attempt(*read).output, "the restored value")
+
+
+def test_the_content_of_another_members_backup_is_refused(start_devnet: Callable[..., Path]):
+    devnet, user = start_devnet(1), User(TWINLEDGER_PASSPHRASE="open sesame")
+    old, access = devnet / "nodes/utility-1", ("--devnet", devnet)
+    user.type("twin", "create", "pump-7", *access)
+    user.type("twin", "set", "pump-7", "price=4217", "--for", "member:utility", *access)
+    user.type("twin", "get", "pump-7", *access)  # it waits for the certificate
+    user.type("node", "backup", "--node", "utility-1", "saved", "--no-content", *access)
+    user.type("devnet", "down", "--dir", devnet)
+    makers = old / "maker.toml"
+    makers.write_text((old / "node.toml").read_text().replace('"utility-1"', '"maker-1"'))
+    back_up_content(load(makers), Path("saved"), b"open sesame")
+    apply = (*signed_recovery(user, devnet, Path("saved")), "--data", "saved", "--dir", "new")
+    before, cause = files_in(Path("new")), "content of maker, not that of utility"
+
+    user.fail(cause, *apply, "--content", "saved")
+    assert files_in(Path("new")) == before
+    user.fail(cause, "node", "restore", "saved", "--content", old / "node.toml")
+    user.fail(cause, "node", "backup", old / "data", "saved", "--content", old / "node.toml")
 
 
 def test_a_recovery_takes_content_from_both_a_backup_and_the_survivor(

@@ -248,7 +248,7 @@ def apply(
             data,
             (listen_client, listen_peer),
             old_config=None if backup else source,
-            has_backup=backup is not None,
+            backup=source if backup else None,
             no_content=no_content,
         )
         restored_items = restore_content(backup, load(fresh.config)) if backup else None
