@@ -206,7 +206,7 @@ def test_the_mirror_seals_the_day_that_the_release_left_unsealed(site: Site, use
     with user.mirror(MIRROR) as mirror:
         site.catch_up(user, mirror)
         user.run("mirror seal --dir M")
-        assert lake_of(user)["unsealed_days"] == 0
+        until(lambda: lake_of(user)["unsealed_days"] == 0, "the seal's block in the lake")
         assert site.changed(site.ask(user, mirror), NODE_QUESTIONS + REST_QUESTIONS) == []
 
 
