@@ -66,7 +66,8 @@ class Plant:
         self.topic, self.twin, self.positions = f"ward-{number}", f"bed-{number}", f"kafka-{number}"
         self.file, self.problems = folder / "my plant.toml", []
         self.now_ms = int(site.now.timestamp() * 1000)
-        self.producer = Producer({"bootstrap.servers": kafka.address, "log_level": 0})
+        in_order = {"max.in.flight": 1}  # else a repeated request could overtake the next
+        self.producer = Producer({"bootstrap.servers": kafka.address, "log_level": 0, **in_order})
         for twin_id in (self.twin, self.positions):
             self.client.twins.create(twin_id)
         kafka.make_topic(self.topic, 2)

@@ -215,12 +215,10 @@ class Batch:
                 reasons[_reason(error, series)] = None
             elif isinstance(row, Row):
                 settled.add(label_of(route, row, number))
-        routes = self._mapper.routes[message.topic]
-        private = {each.name for each in routes if each.privacy}
-        public = {each.path for each in routes if not each.privacy}
-        if earlier := entry.earlier:  # wrong mappings must cost neither its copy nor its protection
-            private |= earlier.private
-            public = earlier.public if earlier.private else public
+        private_names, public_paths = _private_and_public(
+            self._mapper.routes[message.topic], entry.earlier
+        )
+        if earlier := entry.earlier:  # wrong mappings must not cost its copy
             for span in earlier.spans:
                 times[span[:2]] += span.first_us, span.last_us
                 keep_days.setdefault(span[:2], span.keep_days)
@@ -238,9 +236,22 @@ class Batch:
             spans=spans[:_SERIES_NOTED_MAX],
             has_all_spans=None not in times and len(spans) <= _SERIES_NOTED_MAX,
             has_copy=not earlier or earlier.has_copy,
-            private=private,
-            public=public,
+            private=private_names,
+            public=public_paths,
         )
+
+
+def _private_and_public(routes: list[Route], earlier: Note | None) -> tuple[set[str], set[str]]:
+    """Returns those two fields of a note. Later mappings take no protection away."""
+    private_names, public_paths = set[str](), set[str]()
+    for route in routes:
+        if route.privacy:
+            private_names.add(route.name)
+        else:
+            public_paths.add(route.path)
+    if earlier and earlier.private:
+        return private_names | earlier.private, earlier.public
+    return private_names, public_paths
 
 
 def _remapped(note: Note, items: list[Item]) -> set[str]:

@@ -197,7 +197,9 @@ class PutPaths:
     def __init__(self, puts: Iterable[tuple[str, str]]) -> None:
         """Takes the twin and the path of each put."""
         self._paths = {f"{twin_id}/{path}" for twin_id, path in puts}
-        self._above = {above for each in self._paths for above in at_and_above(each)}
+        self._above: set[str] = set()
+        for path in self._paths:
+            self._above.update(at_and_above(path))
 
     @classmethod
     def of(cls, operations: Sequence[parsed.ParsedOperation]) -> PutPaths:

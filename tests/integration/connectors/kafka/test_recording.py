@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from functools import partialmethod
 from itertools import count
 
 import pytest
@@ -11,6 +12,7 @@ from tests.support.connectors.kafka import GATEWAY, PRIVATE, Plant
 from tests.support.nodes.previewing import interface
 from twinledger import testing
 from twinledger.client import Permission, Role, operations
+from twinledger.connectors.kafka.letters import Note
 from twinledger.connectors.kafka.positions import Outdated, Partition, Position, Positions
 
 BOTH_KAFKAS = pytest.mark.parametrize(
@@ -111,6 +113,35 @@ def test_a_retry_publishes_only_the_fields_that_were_public_before(plant, mappin
     plant.configure(**mappings)
     assert plant.command("retry")["recorded"] == recorded
     assert plant.values("battery", twin=late) == ([80, 90] if recorded else [90])
+
+
+def test_a_second_rejection_does_not_make_a_private_field_count_as_public(plant):
+    plant.configure(pulse=PRIVATE)
+    plant.pulses(1, key=(late := f"{plant.twin}-late"))
+    plant.drain()
+    plant.configure(pulse="")
+    declare_public(plant, "pulse")
+    assert plant.command("retry")["rejected"] == 1
+    plant.client.twins.create(late)
+    plant.configure(pulse="")
+    assert plant.command("retry")["recorded"] == 0
+
+
+def test_a_message_whose_note_lists_no_public_fields_is_retried_once_they_are_declared(
+    plant, monkeypatch
+):
+    """Release 1.2.0 wrote such notes."""
+    plant.configure(pulse=PRIVATE, battery="")
+    plant.send({"pulse": 61, "battery": 80}, key=(late := f"{plant.twin}-late"))
+    with monkeypatch.context() as patch:
+        without_public = partialmethod(Note.model_dump_json, exclude={"public"})
+        patch.setattr(Note, "model_dump_json", without_public)
+        plant.drain()
+    plant.client.twins.create(late)
+    assert plant.command("retry")["recorded"] == 0
+    declare_public(plant, "battery")
+    assert plant.command("retry")["recorded"] == 1
+    assert plant.client.twins.get(late).latest == {"pulse": 61, "battery": 80}
 
 
 @BOTH_KAFKAS

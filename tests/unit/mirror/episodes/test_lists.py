@@ -5,19 +5,22 @@ from unittest.mock import patch
 
 import pytest
 
+from tests.support.execution.chain import UTILITY
 from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.episodes import GUEST, ask, at, let_guest_read, spell
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.mirror.alarms import exposure, queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, without_private_values
 from twinledger.mirror.alarms.closing_times import NOT_YET
-from twinledger.mirror.alarms.coverage import UNDER_WAY, waits_for
+from twinledger.mirror.alarms.coverage import UNDER_WAY, WAIT_S, waits_for
 from twinledger.mirror.episodes.checking import forget_episodes
+from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.stores import destroy_private
 from twinledger.mirror.episodes.tracks import Stale, Track
+from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import Permission
 
 pytestmark = pytest.mark.slow
@@ -163,6 +166,19 @@ def test_time_out_of_range_is_refused_until_the_mirror_has_checked_the_readings(
     with pytest.raises(LedgerError, match=r"ANSWER_INCOMPLETE.*not yet checked.*--partial"):
         ask(public, whole_time, settles=False)
     assert ask(public, whole_time).held_us == 20 * MINUTE_US
+
+
+def test_time_out_of_range_is_refused_for_a_block_that_was_awaited_in_vain(public):
+    public.adopt()
+    public.settle()
+    public.send(spell(0, 20, 12.25))
+
+    def after_the_wait(view):
+        now_us = block_time_us(view, view.height) + round(WAIT_S * SECOND_US) + 1
+        return whole_time(View.open(view.connection, UTILITY.identity, now_us))
+
+    with pytest.raises(LedgerError, match=r"ANSWER_INCOMPLETE.*not yet checked"):
+        ask(public, after_the_wait, settles=False)
 
 
 def test_time_out_of_range_is_refused_over_a_period_that_is_checked_again(public):
