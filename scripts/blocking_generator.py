@@ -67,7 +67,7 @@ _OWN_IMPORTS: Final = {
     "Iterator": "from collections.abc import Iterator",
     "Self": "from typing import Self",
     "AbstractContextManager": "from contextlib import AbstractContextManager",
-    "checked": "from twinledger.arguments.checking import checked",
+    "checked": "from twinledger.system.arguments.checking import checked",
     "AskingTerms": "from twinledger.client.records.approvals import AskingTerms",
     "asked_by": "from twinledger.client.approvals.adapter import asked_by",
     "BlockingConnector": "from twinledger.client.blocking.loop_thread import BlockingConnector",

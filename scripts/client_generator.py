@@ -13,8 +13,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.errors import Code
 
 ROOT = Path(__file__).resolve().parents[1]
 PROTO = ROOT / "proto"

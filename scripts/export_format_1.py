@@ -18,12 +18,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from twinledger.exchange.archive.manifest import PROVENANCE, Omission, Source, left_out_of
-from twinledger.exchange.writers.destination import Destination
-from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin, Writer
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.json_form import value_from_json
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.bulk.archive.manifest import PROVENANCE, Omission, Source, left_out_of
+from twinledger.bulk.writers.destination import Destination
+from twinledger.bulk.writers.writer import ExportedRelationship, ExportedTwin, Writer
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.json_form import value_from_json
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 
 COMMIT: Final = "683107ffc9ce76ef0419580ea11c2d42708c1e49"
 SOURCES: Final = ("node", "consensus", "proto")

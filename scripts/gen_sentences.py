@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-WORDING = ROOT / "node/twinledger/proofs/wording"
+WORDING = ROOT / "node/twinledger/core/proofs/wording"
 TARGET = ROOT / "proto/clients/typescript/src/wording/templates.ts"
 
 

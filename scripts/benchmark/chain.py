@@ -17,20 +17,20 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.members import Admin, Member, Node, NodeCertificate, load_consortium
-from twinledger.consortium.operations.nodes import endorse_witness
-from twinledger.execution.prepare import Prepared, read_transaction
-from twinledger.execution.results import Block, Execution, Parent
-from twinledger.execution.step import genesis_block, limits_of, step
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.key_proof import prove_key
-from twinledger.ledger.keys import MessageSigner, SigningKey
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.transaction import Signer, sign
-from twinledger.storage.chain.changed_records import KEPT_CHANGES_BYTES
-from twinledger.storage.folder.data_folder import DataFolder, Stores
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.members import Admin, Member, Node, NodeCertificate, load_consortium
+from twinledger.core.consortium.operations.nodes import endorse_witness
+from twinledger.core.execution.prepare import Prepared, read_transaction
+from twinledger.core.execution.results import Block, Execution, Parent
+from twinledger.core.execution.step import genesis_block, limits_of, step
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.key_proof import prove_key
+from twinledger.core.ledger.keys import MessageSigner, SigningKey
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.names import IdentityName, MemberName
+from twinledger.core.ledger.transaction import Signer, sign
+from twinledger.server.storage.chain.changed_records import KEPT_CHANGES_BYTES
+from twinledger.server.storage.folder.data_folder import DataFolder, Stores
 from twinledger.v1 import operation_pb2
 
 NODE = NodeId("utility-1")

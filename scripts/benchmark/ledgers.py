@@ -36,13 +36,13 @@ from scripts.benchmark.systems import ledger
 from twinledger.client import Operation
 from twinledger.client.operations import create_twin
 from twinledger.consensus import EntryKind
+from twinledger.core.execution.results import Execution
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import SALT_SIZE, Signer, sign
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout
-from twinledger.execution.results import Execution
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import SALT_SIZE, Signer, sign
-from twinledger.storage.chain.store import KEPT_HEIGHTS
+from twinledger.server.storage.chain.store import KEPT_HEIGHTS
 
 UPDATES_IN_BLOCK: Final = 100
 _TWINS_IN_TRANSACTION: Final = 500

@@ -9,7 +9,7 @@ from typing import Final
 import psutil
 
 from twinledger.compiled import FORM
-from twinledger.ledger.keys import SigningKey, verify
+from twinledger.core.ledger.keys import SigningKey, verify
 
 _CHECKS: Final = 500
 _MESSAGE_BYTES: Final = 512

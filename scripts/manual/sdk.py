@@ -12,7 +12,6 @@ from typing import Any, Final, get_type_hints
 from sphinx import addnodes
 
 from twinledger import client, connectors, testing
-from twinledger.client import former_names
 
 _BLOCKING: Final = ("SyncBatcher", "SyncLedger", "SyncOperatedNode")
 """These repeat the calls of the asynchronous classes, which the page says once."""
@@ -99,11 +98,9 @@ def _markdown(sections: dict[str, str]) -> str:
     )
 
 
-def is_hidden(_app: object, _what: str, name: str, member: Any, *_more: object) -> bool | None:
-    """Skips conversions of messages and names from before 1.0.0; None leaves it to Sphinx."""
-    function = getattr(member, "fget", None) or getattr(member, "__func__", member)
-    is_former = getattr(function, "__module__", "") == former_names.__name__
-    return is_former or name in {"from_message", "to_message"} or None
+def is_hidden(_app: object, _what: str, name: str, *_more: object) -> bool | None:
+    """Skips conversions of messages; None leaves it to Sphinx."""
+    return name in {"from_message", "to_message"} or None
 
 
 def signature_as_written(

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from twinledger.consensus import NodeId
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.transaction import author_names
-from twinledger.node.main import run
-from twinledger.node.ordering.pool import Pending, Pool
-from twinledger.node.ordering.submission import Submission
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.transaction import author_names
+from twinledger.server.main import run
+from twinledger.server.ordering.pool import Pending, Pool
+from twinledger.server.ordering.submission import Submission
 
 ALLOWED = "utility/"
 REFUSED = "sensors-1"

@@ -25,22 +25,22 @@ from twinledger.client import Identity
 from twinledger.client import operations as op
 from twinledger.consensus import Configuration, NodeId, Term
 from twinledger.consensus.quorum_proof import QuorumProof, Statement, statement
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.credentials.certificates import to_pem
-from twinledger.credentials.channels import open_channel
-from twinledger.credentials.node_keys import NodeKeys
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.heads.evidence import SignedHead
+from twinledger.core.ledger.names import IdentityName, TwinId
+from twinledger.core.ledger.transaction import Signer, sign
+from twinledger.core.twins.state_keys import twin_key
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.errors import Code
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.heads.evidence import SignedHead
-from twinledger.ledger.names import IdentityName, TwinId
-from twinledger.ledger.transaction import Signer, sign
-from twinledger.node.certifying.heads import encode_head
-from twinledger.node.peers.transport import PROTOCOL_VERSION
-from twinledger.node.peers.vote_signatures import sign_with
-from twinledger.storage.snapshots.format import CHUNK_BYTES, Manifest, chunk_hash
-from twinledger.twins.state_keys import twin_key
+from twinledger.server.certifying.heads import encode_head
+from twinledger.server.peers.transport import PROTOCOL_VERSION
+from twinledger.server.peers.vote_signatures import sign_with
+from twinledger.server.storage.snapshots.format import CHUNK_BYTES, Manifest, chunk_hash
+from twinledger.system.credentials.certificates import to_pem
+from twinledger.system.credentials.channels import open_channel
+from twinledger.system.credentials.node_keys import NodeKeys
 from twinledger.v1 import ledger_service_pb2
 from twinledger.v1 import peer_service_pb2 as pb
 from twinledger.v1.peer_service_pb2_grpc import PeerServiceStub

@@ -4,7 +4,7 @@ import resource
 import sys
 from pathlib import Path
 
-from twinledger.node.main import run
+from twinledger.server.main import run
 
 FILES = 300
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.support.nodes.accounts import WITHIN_S
 from tests.support.nodes.single_node import SingleNode
-from twinledger.ledger.read_token import METADATA_KEY, make_token
+from twinledger.core.ledger.read_token import METADATA_KEY, make_token
 
 HTTP2_BEGINS = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 """The connection preface and an empty SETTINGS frame."""

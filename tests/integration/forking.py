@@ -23,12 +23,12 @@ from pathlib import Path
 from typing import IO, Final, Self
 
 from twinledger.cli.__main__ import main, prepare
+from twinledger.core.ledger.deferred import import_deferred
 from twinledger.devnet.process import PROGRAM, child_environment, log_tail, start_detached
-from twinledger.ledger.deferred import import_deferred
 
 _HERE: Final = Path(__file__).parent
 _IMPORTED: Final = {
-    "node": ("cli.nodes.group", "cli.nodes.run", "node.main"),
+    "node": ("cli.nodes.group", "cli.nodes.run", "server.main"),
     "mirror": ("cli.mirror.run", "portal.running"),
 }
 """The modules of each command."""

@@ -10,8 +10,8 @@ from google.protobuf.descriptor import MethodDescriptor
 from grpc_status import rpc_status
 
 from tests.support.nodes.single_node import SingleNode, code_of
-from twinledger.ledger.errors import Code
-from twinledger.storage.chain.store import MAX_SNAPSHOTS
+from twinledger.core.ledger.errors import Code
+from twinledger.server.storage.chain.store import MAX_SNAPSHOTS
 from twinledger.v1 import peer_service_pb2
 
 PEER_METHODS: Final = list(peer_service_pb2.DESCRIPTOR.services_by_name["PeerService"].methods)

@@ -4,11 +4,11 @@ import sys
 from hashlib import sha256
 from pathlib import Path
 
-from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.heads.evidence import SignedHead
-from twinledger.node.certifying.heads import Cosigned, Heads, encode_head
-from twinledger.node.main import run
+from twinledger.core.ledger.heads.checkpoint import Checkpoint
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.heads.evidence import SignedHead
+from twinledger.server.certifying.heads import Cosigned, Heads, encode_head
+from twinledger.server.main import run
 
 honest = Heads._distribute
 

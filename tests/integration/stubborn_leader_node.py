@@ -4,9 +4,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from twinledger.node.main import run
-from twinledger.node.ordering.reconfiguration import Reconfigurer
-from twinledger.node.ordering.replica import Replica
+from twinledger.server.main import run
+from twinledger.server.ordering.reconfiguration import Reconfigurer
+from twinledger.server.ordering.replica import Replica
 
 
 def keep(*_: Any) -> None:

@@ -12,8 +12,8 @@ from tests.support.cli.user import User
 from twinledger.client import LedgerError, RecordingError, Rejected, Role
 from twinledger.client import operations as op
 from twinledger.connectors import Outbox, Reading
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.read_token import PROTOCOL_METADATA_KEY
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.read_token import PROTOCOL_METADATA_KEY
 from twinledger.testing import TestLedger
 
 

@@ -14,7 +14,7 @@ from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.status import view_nodes
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.folder.data_folder import DataFolder
 
 
 @pytest.mark.parametrize("loss", ["put back from yesterday", "wiped and made again"])

@@ -14,12 +14,12 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, connect_sync
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId
-from twinledger.maintenance.auditing.audit import audit_folder
-from twinledger.maintenance.backup import restore_backup
-from twinledger.maintenance.backup_folder import BackupFolder
-from twinledger.node.certifying import heads
-from twinledger.storage.folder.data_folder import DataFolder
-from twinledger.storage.heads.records import size_of
+from twinledger.server.certifying import heads
+from twinledger.server.maintenance.auditing.audit import audit_folder
+from twinledger.server.maintenance.backup import restore_backup
+from twinledger.server.maintenance.backup_folder import BackupFolder
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.heads.records import size_of
 
 DEADLINE_S = 120.0
 

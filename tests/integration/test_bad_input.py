@@ -13,14 +13,14 @@ from google.rpc import error_details_pb2
 
 from tests.support.ledger.wire import admit, retire, set_, update
 from tests.support.nodes.single_node import SingleNode, code_of, detail_of
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.ledger.values import to_wire
-from twinledger.node.calls.admission_control import AdmissionControl
-from twinledger.node.calls.methods import TRANSACTIONS
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.ledger.values import to_wire
+from twinledger.server.calls.admission_control import AdmissionControl
+from twinledger.server.calls.methods import TRANSACTIONS
 from twinledger.v1 import (
     consortium_service_pb2,
     ledger_service_pb2,
@@ -269,7 +269,7 @@ def client_intake(*, requests: int, calls: int) -> AdmissionControl:
 
 def test_a_stream_over_the_limit_is_refused_with_a_retry_delay(tmp_path, monkeypatch):
     intake = client_intake(requests=8, calls=3)
-    monkeypatch.setattr("twinledger.node.serving._client_admission", lambda _: intake)
+    monkeypatch.setattr("twinledger.server.serving._client_admission", lambda _: intake)
     with SingleNode(tmp_path) as node:
         twins: Any = TwinServiceStub(node.channel)
         origin = twin_service_pb2.Cursor(height=0, index=0)
@@ -291,7 +291,7 @@ def test_a_client_with_too_many_open_requests_is_refused_and_others_are_served(
     tmp_path, monkeypatch
 ):
     intake = client_intake(requests=2, calls=100)
-    monkeypatch.setattr("twinledger.node.serving._client_admission", lambda _: intake)
+    monkeypatch.setattr("twinledger.server.serving._client_admission", lambda _: intake)
     with SingleNode(tmp_path) as node:
         device = Signer(IdentityName("utility/device"), SigningKey.generate())
         made = admit(device.identity, device.key.public_key, Role.DEVICE)

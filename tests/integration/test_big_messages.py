@@ -12,12 +12,12 @@ from tests.support.nodes.devnets import new_devnet
 from tests.support.nodes.memory import peak_memory
 from twinledger.client import Identity, connect
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import from_rpc
-from twinledger.credentials.profile import TrustedNode
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.roles import Role
 from twinledger.devnet.control import Devnet
-from twinledger.ledger.errors import Code
-from twinledger.ledger.roles import Role
-from twinledger.node.calls.methods import LISTS, TRANSACTIONS
+from twinledger.server.calls.methods import LISTS, TRANSACTIONS
+from twinledger.system.credentials.profile import TrustedNode
+from twinledger.system.rpc import from_rpc
 
 ROUNDS: Final = 8
 WRITES: Final = 40

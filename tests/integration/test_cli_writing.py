@@ -10,8 +10,6 @@ import pytest
 
 from tests.support.cli.commands import invoke
 from tests.support.cli.running import Run, code_of, json_of
-from twinledger import client
-from twinledger.client import Identity, Profile, connect_sync
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
 
@@ -131,39 +129,6 @@ def test_a_file_that_would_disclose_a_private_value_sends_nothing(run: Run) -> N
     )
     assert code_of(run, "tx", "submit", file) == "PROPERTY_IS_PRIVATE"
     assert code_of(run, "twin", "get", "patient-2") == "TWIN_NOT_FOUND"
-
-
-def test_former_commands_that_ask_a_node_do_what_they_did(run: Run) -> None:
-    json_of(run, "consortium", "profile", "fresh.toml")
-    assert len(Profile.load("fresh.toml").nodes) == 3
-    metrics = run("node", "status", "--node", "utility-1", "--metrics").stdout
-    assert "# TYPE twinledger_height gauge\n" in metrics
-    assert 'twinledger_evidence_count{node="utility-1"} 0\n' in metrics
-    former = json_of(run, "node", "tiles-token", "utility-1", "--certificate", "node.pem")
-    assert former["vkey"] == json_of(run, "mirror", "tiles-token", "utility-1")["vkey"]
-    assert Path("node.pem").read_text().startswith("-----BEGIN CERTIFICATE-----")
-
-
-def test_a_program_with_the_former_names_of_the_sdk_runs(devnet: Path) -> None:
-    former: Any = client
-    profile, admin = Layout.load(devnet).profile, Identity.load(devnet / "keys/utility.admin.key")
-    with connect_sync(profile=profile, identity=admin) as connected:
-        ledger: Any = connected
-        changes = former.operations.changes_of({"flow": 1}, desired={"flow": 2})
-        receipt = ledger.submit(former.operations.create_twin("former-1", changes))
-        assert isinstance(receipt.events[0], former.ReceiptEvent)
-        twin = ledger.twins.get("former-1")
-        assert (twin.reported, twin.desired) == ({"flow": 1}, {"flow": 2})
-        assert twin.properties[0].origin.cursor == receipt.cursor
-        assert ledger.block(receipt.height).end == receipt.cursor
-        assert ledger.governed().consortium.members == ledger.consortium().members
-        addresses = {each.client_address for each in profile.nodes}
-        assert set(ledger.consortium().client_addresses) == addresses
-        assert set(ledger.governed().consortium.trusted_nodes) == set(profile.nodes)
-        assert ledger.prove(former.proofs.head()).trusted_head.standing.size > receipt.height
-        with pytest.raises(client.LedgerError) as raised:
-            ledger.submit(former.operations.delete_rule("former-1", "member:sensors"))
-        assert raised.value.code is former.Code.RULE_NOT_FOUND
 
 
 def test_codes_stay_texts_by_the_model_or_an_option_and_else_are_refused(run: Run) -> None:

@@ -19,8 +19,8 @@ from tests.support.containers.cluster import CHART, Cluster, rendered
 from tests.support.containers.compose import Compose, compose_services
 from tests.support.containers.image import DEPLOY, ROOT, Image, built_image, output_of, require
 from tests.support.containers.runtime import Container, Machine
-from twinledger.credentials.certificates import fingerprint
-from twinledger.credentials.profile import Profile
+from twinledger.system.credentials.certificates import fingerprint
+from twinledger.system.credentials.profile import Profile
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 

@@ -10,8 +10,8 @@ from tests.support.nodes.accounts import WITHIN_S
 from tests.support.nodes.devnets import new_devnet, running_devnet
 from twinledger.client import LedgerError, Rejected, connect_sync
 from twinledger.client import operations as op
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.node.configuration import load
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.server.configuration import load
 
 
 def test_a_devnet_and_a_founders_node_begin_with_16_gib(tmp_path, monkeypatch):

@@ -18,7 +18,7 @@ from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.folder.data_folder import DataFolder
 from twinledger.v1.operation_pb2 import CreateTwin, Operation
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub

@@ -23,11 +23,11 @@ from tests.support.nodes.accounts import (
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import Code, Ledger, LedgerError, connect
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import from_rpc
 from twinledger.client.connection.nodes import RemoteNode, endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, NodeEntry
+from twinledger.system.rpc import from_rpc
 from twinledger.v1.ledger_service_pb2 import SubmitRequest
 
 CALLS = 4

@@ -28,10 +28,10 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client.records.receipts import Cursor
-from twinledger.ledger.receipt import receipt_leaf
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.claims import BlockClaim, Claim, HistoryClaim, TransactionsClaim
-from twinledger.proofs.verify import verify
+from twinledger.core.ledger.receipt import receipt_leaf
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.claims import BlockClaim, Claim, HistoryClaim, TransactionsClaim
+from twinledger.core.proofs.verify import verify
 
 PAGE = Path(__file__).parents[2] / "docs" / "formats" / "verify.py"
 SECRET = "secret-limit"

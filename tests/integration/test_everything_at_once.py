@@ -26,12 +26,12 @@ from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.client.operations import Operation, put_rule, rule
-from twinledger.credentials.channels import open_channel
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.roles import Role
-from twinledger.twins.access_rules import Permission
+from twinledger.system.credentials.channels import open_channel
 from twinledger.v1 import ledger_service_pb2 as ledger_pb
 from twinledger.v1 import twin_service_pb2 as twin_pb
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub

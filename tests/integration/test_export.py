@@ -18,6 +18,9 @@ from tests.support.ledger.refusals import refused
 from tests.support.nodes.lying_node import METHODS, LyingNode, honest, nothing, trusting
 from tests.support.nodes.single_node import SingleNode
 from tests.support.twins.dtdl import interface, prop
+from twinledger.bulk.archive.reading import read_archive
+from twinledger.bulk.exporting import sample_windows
+from twinledger.bulk.records import RightEntry, TwinEntry
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,
@@ -33,10 +36,7 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client import operations as op
-from twinledger.client.exporting import sample_windows
 from twinledger.client.reading.past import Past
-from twinledger.exchange.archive.reading import read_archive
-from twinledger.exchange.records import RightEntry, TwinEntry
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 KEPT = 6

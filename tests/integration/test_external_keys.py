@@ -21,10 +21,10 @@ from twinledger.cli.shell.completion import _passphrase_but_no_pin
 from twinledger.client import Identity, Profile, connect
 from twinledger.client import operations as op
 from twinledger.client.connection import read_tokens
-from twinledger.client.connection.failures import NotAccepted
 from twinledger.connectors import Kind, Outbox, Reading
-from twinledger.credentials.external import key, ssh_agent
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.credentials.external import key, ssh_agent
+from twinledger.system.rpc import NotAccepted
 
 # ruff: noqa: F811 - the fixtures are imported
 

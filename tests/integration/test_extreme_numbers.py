@@ -17,8 +17,8 @@ from tests.integration.fuzz_target import ANSWERED, PATIENCE_S, PEER_METHODS, Ta
 from tests.support.ledger.wire import create, relate, set_, update
 from tests.support.nodes.rpcs import METHODS
 from tests.support.nodes.single_node import SingleNode
-from twinledger.ledger.limits import Limits
-from twinledger.node.peers.transport import PROTOCOL_VERSION
+from twinledger.core.ledger.limits import Limits
+from twinledger.server.peers.transport import PROTOCOL_VERSION
 
 _KINDS: Final = FieldDescriptor
 _U32, _U64 = (1, 2**32 - 2, 2**32 - 1), (1, 2**63 - 1, 2**63, 2**64 - 2, 2**64 - 1)

@@ -20,8 +20,8 @@ from tests.integration.floods import (
 )
 from tests.support.ledger.wire import create, set_, update
 from tests.support.nodes.single_node import SingleNode
-from twinledger.credentials.certificates import to_pem
-from twinledger.node.calls.methods import TRANSACTIONS
+from twinledger.server.calls.methods import TRANSACTIONS
+from twinledger.system.credentials.certificates import to_pem
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

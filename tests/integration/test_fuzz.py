@@ -23,10 +23,10 @@ from tests.support.ledger.wire import create, set_
 from tests.support.lengths import endurance
 from tests.support.nodes.rpcs import METHODS
 from tests.support.nodes.single_node import SingleNode
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import Limits
-from twinledger.node.calls.methods import TRANSACTIONS
-from twinledger.node.peers.transport import PROTOCOL_VERSION
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import Limits
+from twinledger.server.calls.methods import TRANSACTIONS
+from twinledger.server.peers.transport import PROTOCOL_VERSION
 from twinledger.v1 import ledger_service_pb2, operator_service_pb2, peer_service_pb2
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub

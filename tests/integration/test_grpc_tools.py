@@ -21,7 +21,7 @@ from tests.support.cli.commands import answer, invoke, refusal
 from tests.support.ledger.wire import create
 from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity, Profile
-from twinledger.ledger.read_token import METADATA_KEY, MIRROR_METHOD, make_token
+from twinledger.core.ledger.read_token import METADATA_KEY, MIRROR_METHOD, make_token
 from twinledger.v1.operator_service_pb2 import DrainRequest
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
 

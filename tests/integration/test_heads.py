@@ -20,20 +20,20 @@ from tests.support.nodes.accounts import (
 from tests.support.nodes.devnets import new_devnet, talking_to, until_stopped
 from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
-from twinledger.client.records.chain import NodeStatus
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.witnesses import check_certificate, witness_set
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.consortium.witnesses import check_certificate, witness_set
+from twinledger.core.ledger.canonical import decode, encode
+from twinledger.core.ledger.heads.checkpoint import origin_of
+from twinledger.core.ledger.names import Section, TwinId
+from twinledger.core.twins.state_keys import property_key
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.status import view_nodes
-from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.heads.checkpoint import origin_of
-from twinledger.ledger.names import Section, TwinId
-from twinledger.storage.chain.records import STATE_PREFIX
-from twinledger.storage.folder.data_folder import DataFolder
-from twinledger.storage.heads.mark import HeadMark
-from twinledger.twins.state_keys import property_key
+from twinledger.server.storage.chain.records import STATE_PREFIX
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.heads.mark import HeadMark
+from twinledger.system.node_status import NodeStatus
 
 CALLS = 16
 KILLS = 2

@@ -13,12 +13,12 @@ from twinledger.client import Identity, Ledger, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.operations import Operation, bring_node, propose, vote
-from twinledger.consortium.governance.changes import RemoveMember
+from twinledger.core.consortium.governance.changes import RemoveMember
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import IdentityName, MemberName
+from twinledger.core.ledger.roles import Role
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.roles import Role
 
 KEY = SigningKey.generate()
 

@@ -13,11 +13,11 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, Ledger, Permission, Profile, Role, Wait, connect
 from twinledger.client import operations as op
 from twinledger.client.reading import proven_records, twin_lists
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer
-from twinledger.queries import updates as update_queries
-from twinledger.queries.trace import Direction
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.queries import updates as update_queries
+from twinledger.core.queries.trace import Direction
 
 
 @dataclass(frozen=True)

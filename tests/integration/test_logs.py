@@ -16,7 +16,7 @@ ROUNDS = endurance(full=2, soak=4)
 
 NOISY = """
 import asyncio, logging, threading, warnings
-from twinledger.node.logs import configure_logs
+from twinledger.server.logs import configure_logs
 
 def fail(text):
     raise ValueError(text)

@@ -43,11 +43,11 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client import proofs as ask
-from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.bundle import decode_claim, encode_claim
-from twinledger.queries.trace import Direction
-from twinledger.twins.rules.records import ACCEPTANCES, RULES
-from twinledger.twins.state_keys import TWINS
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.bundle import decode_claim, encode_claim
+from twinledger.core.queries.trace import Direction
+from twinledger.core.twins.rules.records import ACCEPTANCES, RULES
+from twinledger.core.twins.state_keys import TWINS
 from twinledger.v1 import ledger_service_pb2
 
 START_US = 20_089 * 24 * HOUR_US

@@ -7,7 +7,7 @@ import grpc.aio
 
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, connect
-from twinledger.credentials.profile import Profile
+from twinledger.system.credentials.profile import Profile
 from twinledger.v1 import ledger_service_pb2
 
 STREAMS = 70

@@ -23,11 +23,11 @@ from tests.support.nodes.accounts import (
 )
 from tests.support.nodes.membership import SLOW_TICKS, WITHIN_S, Membership
 from twinledger.client import connect, proofs
+from twinledger.core.proofs.bundle import Bundle
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import NodeEntry
 from twinledger.devnet.status import leader_of, view_nodes
-from twinledger.proofs.bundle import Bundle
 
 CALLS = 4
 

@@ -8,7 +8,7 @@ from typing import Any
 from tests.support.cli.commands import answer
 from twinledger.client import connect
 from twinledger.client.operations import propose
-from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.core.consortium.governance.changes import ChangeRules
 from twinledger.devnet.layout import Layout
 
 

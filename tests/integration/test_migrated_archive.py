@@ -10,12 +10,12 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from tests.support.twins.dtdl import UNITS, content, interface, prop
+from twinledger.bulk.exporting.migrations import Migrations
+from twinledger.bulk.importing.delivery import Delivery
 from twinledger.client import Code, LedgerError, Role
 from twinledger.client import operations as op
-from twinledger.client.exporting.migrations import Migrations
-from twinledger.client.importing.delivery import Delivery
-from twinledger.ledger.canonical import Timestamp
-from twinledger.rule_text.parser import parse_rule
+from twinledger.client.rule_text.parser import parse_rule
+from twinledger.core.ledger.canonical import Timestamp
 from twinledger.testing import TestLedger
 from twinledger.v1.operation_pb2 import MigrateTwin
 

@@ -27,8 +27,8 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.sending.sender import Sender
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.limits import Limits
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.limits import Limits
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
 

@@ -26,9 +26,9 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client.connection.warning import redirected
+from twinledger.core.ledger.read_token import PROTOCOL_METADATA_KEY
 from twinledger.devnet.upgrading import vote_for_newest
-from twinledger.ledger.read_token import PROTOCOL_METADATA_KEY
-from twinledger.node.services.before_protocol_3 import check_snapshot
+from twinledger.server.services.before_protocol_3 import check_snapshot
 from twinledger.testing import TestLedger
 
 HOUR = (HOUR_US, HOUR_US + 3_600_000_000)

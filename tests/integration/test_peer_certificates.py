@@ -15,12 +15,12 @@ from tests.support.certificates.transport_keys import channel, credential
 from tests.support.nodes.accounts import WITHIN_S
 from tests.support.nodes.single_node import SingleNode, code_of, detail_of
 from twinledger.consensus import NodeId
-from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.credentials.channels import Credential
-from twinledger.credentials.diagnosis import diagnose
-from twinledger.ledger.names import MemberName
-from twinledger.node.assembly import diallings
-from twinledger.node.clock import machine_us
+from twinledger.core.consortium.nodes import Node, NodeCertificate
+from twinledger.core.ledger.names import MemberName
+from twinledger.server.assembly import diallings
+from twinledger.server.clock import machine_us
+from twinledger.system.credentials.channels import Credential
+from twinledger.system.credentials.diagnosis import diagnose
 from twinledger.v1.operator_service_pb2 import GetStatusRequest, ShutOutRequest
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
 from twinledger.v1.peer_service_pb2 import (

@@ -15,8 +15,8 @@ from twinledger.consensus import (
     Term,
     VoteRequest,
 )
-from twinledger.node.peers.consensus_wire import encode
-from twinledger.node.peers.vote_signatures import sign_with
+from twinledger.server.peers.consensus_wire import encode
+from twinledger.server.peers.vote_signatures import sign_with
 from twinledger.v1 import operator_service_pb2
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
 from twinledger.v1.peer_service_pb2 import (

@@ -28,8 +28,8 @@ from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import toml_of
 from twinledger.devnet.layout import NodeEntry
 from twinledger.devnet.process import PROGRAM, child_environment
-from twinledger.maintenance.node_check import check_node
-from twinledger.storage.content import copying
+from twinledger.server.maintenance.node_check import check_node
+from twinledger.server.storage.content import copying
 
 
 @dataclass

@@ -23,10 +23,10 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client import operations as op
-from twinledger.ledger.trees.signed_group import is_group_signature
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.signed_transactions import split
-from twinledger.proofs.verify import verify
+from twinledger.core.ledger.trees.signed_group import is_group_signature
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.signed_transactions import split
+from twinledger.core.proofs.verify import verify
 
 
 def with_ledger(node: SingleNode, work: Callable[[Ledger], Awaitable[None]]) -> None:

@@ -29,8 +29,8 @@ LACKS_A_SYSTEM_PACKAGE = 69
 SWITCH = "import os, sys; del os.environ['PYTHONPATH']; os.execv(sys.argv[1], sys.argv[1:])"
 """Becomes another Python, without the libraries of this one that a devnet passes on."""
 VECTORS = (
-    "tests/unit/execution/test_vectors.py",
-    "tests/unit/execution/test_formats_from_the_page.py",
+    "tests/unit/core/execution/test_vectors.py",
+    "tests/unit/core/execution/test_formats_from_the_page.py",
 )
 
 

@@ -18,12 +18,12 @@ from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Code, Identity, LedgerError, connect
 from twinledger.client.connection import read_stream
 from twinledger.client.reading import light_client
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.node.calls.admission_control import READ_STREAMS_EACH
-from twinledger.node.calls.authentication import Rates
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.server.calls.admission_control import READ_STREAMS_EACH
+from twinledger.server.calls.authentication import Rates
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 

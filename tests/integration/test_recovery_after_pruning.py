@@ -28,7 +28,7 @@ SETTINGS = "snapshot_every = 20\nkeep_blocks = 1"
 @pytest.fixture
 def backup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The backup of a running node that has pruned. Beside it, only the admins' keys are left."""
-    monkeypatch.setattr("twinledger.storage.snapshots.format.TRAILING", 2)
+    monkeypatch.setattr("twinledger.server.storage.snapshots.format.TRAILING", 2)
     lost, profile = tmp_path / "lost", tmp_path / "lost" / "profile.toml"
     lost.mkdir()
     members = [member_with_keys(lost / name, name) for name in MEMBERS]

@@ -9,8 +9,8 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, Wait, connect, operations
 from twinledger.client.connection.shared_streams import SharedStreams
 from twinledger.client.internal.writing import writer_of
-from twinledger.credentials.profile import Profile
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
+from twinledger.system.credentials.profile import Profile
 
 CALLS = 8
 

@@ -23,12 +23,12 @@ from twinledger.client import Code, Identity, Ledger, Role, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.warning import redirected
 from twinledger.client.operations import update_node
-from twinledger.credentials.key_files import passphrase_of_environment
-from twinledger.credentials.node_keys import LOG, WITNESS
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, NodeEntry, key_path
-from twinledger.maintenance import key_rotation
-from twinledger.maintenance.key_rotation import rotate_signing
+from twinledger.server.maintenance import key_rotation
+from twinledger.server.maintenance.key_rotation import rotate_signing
+from twinledger.system.credentials.key_files import passphrase_of_environment
+from twinledger.system.credentials.node_keys import LOG, WITNESS
 
 
 @pytest.fixture(scope="module")

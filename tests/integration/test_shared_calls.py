@@ -18,11 +18,11 @@ from twinledger.client import Code, Identity, Ledger, LedgerError, connect
 from twinledger.client.reading import light_client
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.v1 import ledger_service_pb2, twin_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub

@@ -22,12 +22,12 @@ from tests.support.nodes.accounts import POLL_S, WITHIN_S
 from tests.support.nodes.membership import SLOW_TICKS, Membership
 from twinledger.client import Identity, LedgerWarning, connect
 from twinledger.client import operations as op
+from twinledger.core.ledger.heads.note import SignedNote
+from twinledger.core.ledger.roles import Role
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.devnet.status import view_nodes
-from twinledger.ledger.heads.note import SignedNote
-from twinledger.ledger.roles import Role
 
 SETTINGS = SLOW_TICKS | {"heads": {"sign_again_s": 0.5}}
 

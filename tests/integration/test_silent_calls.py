@@ -11,11 +11,11 @@ from tests.support.ledger.wire import admit, revoke
 from tests.support.nodes.calling import calling_as
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity
-from twinledger.client.connection.failures import from_rpc
-from twinledger.credentials.channels import open_channel
-from twinledger.ledger.errors import Code
-from twinledger.ledger.roles import Role
-from twinledger.node.calls.methods import TRANSACTIONS
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.roles import Role
+from twinledger.server.calls.methods import TRANSACTIONS
+from twinledger.system.credentials.channels import open_channel
+from twinledger.system.rpc import from_rpc
 
 REQUESTS: Final = 100
 """The port has room for this many requests of the largest size."""
@@ -27,7 +27,7 @@ CALLS: Final = 50
 def test_an_admin_revokes_its_devices_whatever_calls_they_have_open(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("twinledger.node.serving._CLIENT_REQUEST_BYTES", REQUESTS * TRANSACTIONS)
+    monkeypatch.setattr("twinledger.server.serving._CLIENT_REQUEST_BYTES", REQUESTS * TRANSACTIONS)
     devices = [Identity.generate(f"utility/device-{number}") for number in range(DEVICES)]
     with SingleNode(tmp_path) as node:
         admitted = [admit(each.name, each.public_key, Role.DEVICE) for each in devices]

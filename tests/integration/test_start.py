@@ -14,10 +14,10 @@ from tests.support.cli.pages import DOCS
 from tests.support.lengths import only_full
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client.operations import create_twin
-from twinledger.credentials.node_keys import NodeKeys
-from twinledger.ledger.key_file import SealCost, StoredKey
-from twinledger.storage.disk.failure import FailureExit
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.core.ledger.key_file import SealCost, StoredKey
+from twinledger.server.storage.disk.failure import FailureExit
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.system.credentials.node_keys import NodeKeys
 
 EX_DATAERR, EX_CONFIG = 65, 78
 

@@ -35,7 +35,7 @@ def profile():
 
 
 def test_the_help_of_twin_loads_no_command_and_no_client():
-    more = {"asyncio", "grpc", "nacl", "twinledger.twins", "twinledger.consensus"}
+    more = {"asyncio", "grpc", "nacl", "twinledger.core.twins", "twinledger.consensus"}
     assert loaded_by_command("twin", "--help") & (UNNEEDED | more) == set()
 
 
@@ -47,7 +47,9 @@ def test_a_proven_read_loads_only_what_it_needs(profile):
 
 def test_a_write_loads_only_what_it_needs(profile):
     loaded = loaded_by_command("twin", "set", "pump-7", "flow=13.5", profile)
-    assert loaded & {*UNNEEDED, "twinledger.twins.rules", "twinledger.cli.twins.reading"} == set()
+    assert (
+        loaded & {*UNNEEDED, "twinledger.core.twins.rules", "twinledger.cli.twins.reading"} == set()
+    )
 
 
 def test_the_sdk_loads_its_parts_only_when_they_are_used():

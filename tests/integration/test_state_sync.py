@@ -23,10 +23,10 @@ from tests.support.nodes.joining import (
 from tests.support.nodes.single_node import code_of
 from twinledger.client import Identity
 from twinledger.client import operations as op
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import sign
-from twinledger.node.resources import Resources
-from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.transaction import sign
+from twinledger.server.resources import Resources
+from twinledger.server.storage.chain.proofs import ChainProofs
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 

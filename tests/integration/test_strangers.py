@@ -26,15 +26,15 @@ from tests.support.nodes.rpcs import FILES, METHODS, methods_of
 from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity, Profile, connect
 from twinledger.client.operations import admit_identity
-from twinledger.consortium.identities import endorse_admin
+from twinledger.core.consortium.identities import endorse_admin
+from twinledger.core.ledger.key_proof import prove_key
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.read_token import METADATA_KEY, make_token
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
 from twinledger.devnet.upgrading import vote_for_newest
-from twinledger.ledger.key_proof import prove_key
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.read_token import METADATA_KEY, make_token
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.node.calls.methods import Audience
+from twinledger.server.calls.methods import Audience
 from twinledger.v1 import holder_service_pb2, ledger_service_pb2, peer_service_pb2, twin_service_pb2
 from twinledger.v1.holder_service_pb2_grpc import HolderServiceStub
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub

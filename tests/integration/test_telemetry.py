@@ -8,10 +8,10 @@ import pytest
 
 from tests.support.nodes.single_node import SingleNode
 from tests.support.readings import READINGS
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer
-from twinledger.ledger.values import to_wire
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.ledger.values import to_wire
 from twinledger.v1.ledger_service_pb2 import (
     STAGE_CERTIFIED,
     STAGE_COMMITTED,

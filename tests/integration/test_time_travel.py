@@ -33,8 +33,8 @@ from twinledger.client import (
     proofs,
 )
 from twinledger.client import operations as op
-from twinledger.ledger.json_form import to_json
-from twinledger.proofs.wording.phrases import time_text
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.proofs.wording.phrases import time_text
 from twinledger.v1 import ledger_service_pb2, model_pb2, twin_service_pb2
 
 KEPT = 6

@@ -42,11 +42,11 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import IdentityName
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.names import IdentityName
 
 REPEATED_HOUR = "2014-01-07T02:00Z"
 """The file steps back to this hour, which so has two batches."""

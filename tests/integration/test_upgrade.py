@@ -15,10 +15,10 @@ from tests.support.nodes.accounts import Accounts, check_node, load, same_head
 from tests.support.nodes.devnets import new_devnet, start_older_nodes, talking_to, until_stopped
 from tests.support.nodes.membership import WITHIN_S, Membership
 from twinledger.client import Ledger, connect
-from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.changes import ChangeProtocol
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.folder.data_folder import DataFolder
 
 CALLS = 4
 EX_CONFIG = 78

@@ -39,13 +39,13 @@ from tests.support.proofs.machine import machine_files
 from tests.support.proofs.repairs import repair_files, repairs
 from tests.support.proofs.stories import opened_files, story
 from twinledger.client import operations
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import TwinId
-from twinledger.proofs.building.histories import history_claim
-from twinledger.proofs.building.reads import parts_claim, state_claim
-from twinledger.twins.series.corrections import SampleChange
-from twinledger.twins.series.range_totals import covering_keys
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.proofs.building.histories import history_claim
+from twinledger.core.proofs.building.reads import parts_claim, state_claim
+from twinledger.core.twins.series.corrections import SampleChange
+from twinledger.core.twins.series.range_totals import covering_keys
 
 __all__ = ["axe"]
 

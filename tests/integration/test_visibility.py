@@ -11,11 +11,11 @@ import pytest
 
 from tests.support.ledger.wire import admit, create, put_rule, relate, set_, update
 from tests.support.nodes.single_node import SingleNode, code_of
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.v1 import ledger_service_pb2, twin_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.operation_pb2 import Operation
@@ -102,7 +102,7 @@ def test_a_page_of_twins_never_ends_at_one_that_is_hidden(
     world.commit(*(create(twin) for twin in [*visible, *secrets]))
     world.commit(*(world.hide(twin) for twin in secrets))
     # A page scans so few twins that it may end anywhere.
-    monkeypatch.setattr("twinledger.node.services.twin_service._LIST_SCAN", 2)
+    monkeypatch.setattr("twinledger.server.services.twin_service._LIST_SCAN", 2)
     listed_ids, after = list[str](), ""
     for _ in range(20):
         request = pb.ListTwinsRequest(prefix=prefix, page_size=1, after_id=after)

@@ -36,9 +36,9 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client.plans.writer import Writer
-from twinledger.ledger.limits import HOUR_US, Limits
-from twinledger.node.calls import readers
-from twinledger.node.services import simulating
+from twinledger.core.ledger.limits import HOUR_US, Limits
+from twinledger.server.calls import readers
+from twinledger.server.services import simulating
 
 OPERATOR = "utility/operator"
 LIMITS = Limits(max_operations=2000, max_relationships=3)

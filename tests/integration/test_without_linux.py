@@ -18,7 +18,7 @@ LIKE_MACOS = ROOT / "tests" / "support" / "like_macos"
 # Python only prints an error of sitecustomize, and goes on.
 IS_LIKE_MACOS = """
 import os, socket, time
-from twinledger.files import platform
+from twinledger.system.files import platform
 
 assert platform.NAME == "macOS" and not os.path.exists("/proc/self")
 assert not {"fdatasync", "CLOCK_BOOTTIME", "TCP_INFO"} & {*dir(os), *dir(time), *dir(socket)}

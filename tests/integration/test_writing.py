@@ -36,8 +36,8 @@ from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.sender import Sender
 from twinledger.connectors import Kind, Reading
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.receipt import Outcome
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.receipt import Outcome
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 
 PACK, BIG = "dtmi:utility:Pack;1", "dtmi:utility:BigPack;1"

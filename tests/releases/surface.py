@@ -74,8 +74,7 @@ def _commands(command: click.Command, subject: str) -> Entries:
     yield subject, words
     if isinstance(command, click.Group):
         context = click.Context(command)
-        hidden = getattr(command, "hidden_commands", ())
-        for name in {*command.list_commands(context), *command.commands, *hidden}:
+        for name in {*command.list_commands(context), *command.commands}:
             subcommand = command.get_command(context, name)
             assert subcommand is not None
             yield from _commands(subcommand, f"{subject} {name}")
@@ -214,14 +213,14 @@ def _tables() -> Entries:
 
 def _settings() -> Entries:
     import twinledger.client
-    from twinledger.connectors.kafka import settings as kafka
-    from twinledger.connectors.mqtt import settings as mqtt
-    from twinledger.connectors.opcua import settings as opcua
-    from twinledger.exchange.tables.mapping import TABLE_OPTIONS
-    from twinledger.node.configuration import Configuration
+    from twinledger.bulk.tables.mapping import TABLE_OPTIONS
+    from twinledger.plugins.kafka import settings as kafka
+    from twinledger.plugins.mqtt import settings as mqtt
+    from twinledger.plugins.opcua import settings as opcua
     from twinledger.portal.public.settings import PublicSettings
     from twinledger.portal.web.sso import configuration as sso
     from twinledger.portal.webhooks.settings import Entry
+    from twinledger.server.configuration import Configuration
 
     yield "settings mapping", sorted(TABLE_OPTIONS)
     of_mirrors = {"public": PublicSettings, "sso": sso.Configuration, "webhook": Entry}

@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.walks.simulated import simulated
 from twinledger.client import operations as op
-from twinledger.ledger.block import BlockBody
+from twinledger.core.ledger.block import BlockBody
 
 NODES = 3
 

@@ -12,11 +12,11 @@ from tests.support.walks.simulated import SimulatedWorld, Site, simulated
 from tests.support.walks.virtual_time import ON
 from twinledger.consensus import Index, Message
 from twinledger.consensus.messages import Append, Heartbeat
-from twinledger.node.assembly import Components
-from twinledger.node.certifying import heads
-from twinledger.node.certifying.heads import Heads
-from twinledger.node.monitoring.leader_watch import LeaderWatch
-from twinledger.node.peers.transport import Transport
+from twinledger.server.assembly import Components
+from twinledger.server.certifying import heads
+from twinledger.server.certifying.heads import Heads
+from twinledger.server.monitoring.leader_watch import LeaderWatch
+from twinledger.server.peers.transport import Transport
 
 WITHIN_S = 3.0
 Starving = Callable[[Any, Index], Message | None]

@@ -13,7 +13,6 @@ from tests.support.walks.virtual_network import Call
 from tests.support.walks.virtual_time import ON
 from twinledger.client import Code, Identity, LedgerError, OutcomeUnknown, Wait
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import NotAccepted
 from twinledger.client.connection.nodes import Nodes
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.verified_reads import VerifiedReads
@@ -27,12 +26,13 @@ from twinledger.consensus.messages import (
     StaleTerm,
 )
 from twinledger.consensus.transitions import election, roles
-from twinledger.ledger.roles import Role
-from twinledger.node.certifying.heads import Heads
-from twinledger.node.ordering.replica import Replica
-from twinledger.node.ordering.submission import Expired, Submission
-from twinledger.node.peers.transport import Transport
-from twinledger.node.services.outcomes import Outcomes
+from twinledger.core.ledger.roles import Role
+from twinledger.server.certifying.heads import Heads
+from twinledger.server.ordering.replica import Replica
+from twinledger.server.ordering.submission import Expired, Submission
+from twinledger.server.peers.transport import Transport
+from twinledger.server.services.outcomes import Outcomes
+from twinledger.system.rpc import NotAccepted
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

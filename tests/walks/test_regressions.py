@@ -19,13 +19,13 @@ from twinledger.client import OutcomeUnknown, identities
 from twinledger.client import operations as op
 from twinledger.client.reading import twin_requests
 from twinledger.consensus.transitions import election
-from twinledger.credentials.node_keys import public_transports
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.devnet.process import NodeProcess
-from twinledger.ledger.errors import LedgerError
-from twinledger.maintenance import key_rotation
-from twinledger.node.peers.vote_signatures import NodeSignatures, sign_with
-from twinledger.node.services.ledger_service import LedgerService
-from twinledger.node.services.outcomes import Outcomes, Result
+from twinledger.server.maintenance import key_rotation
+from twinledger.server.peers.vote_signatures import NodeSignatures, sign_with
+from twinledger.server.services.ledger_service import LedgerService
+from twinledger.server.services.outcomes import Outcomes, Result
+from twinledger.system.credentials.node_keys import public_transports
 
 pytestmark = pytest.mark.slow
 

@@ -9,6 +9,5 @@ the command runs; if a library is missing, the error names the extra to install.
 
 Read in this order: ``__main__`` (the entry point), ``root`` (the table of commands), ``shell``
 (what all commands share), then any topic: ``twins``, ``content``, ``transactions``, ``consortium``,
-``nodes``, ``local``, ``verify`` with ``verify_page``. ``former_names`` keeps older spellings
-working.
+``nodes``, ``local``, ``verify`` with ``verify_page``.
 """

@@ -5,7 +5,7 @@ import os
 
 from twinledger.cli.root import root
 from twinledger.cli.shell.streams import drop_failed_output
-from twinledger.files import platform
+from twinledger.system.files import platform
 
 
 def prepare() -> None:

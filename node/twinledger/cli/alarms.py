@@ -14,10 +14,10 @@ from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
 from twinledger.client import ClosedAlarms, Ledger, Timestamp
 from twinledger.client.internal.writing import ClosingRequest, closing, writer_of
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.escapes import escape_path, escape_twin_id
-from twinledger.ledger.json_form import to_json
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.proofs.wording.phrases import plural
 
 COMMANDS: Final = {
     "list": LazyCommand("mirror.alarms:list_alarms", "List the open or closed alarms.", "mirror"),

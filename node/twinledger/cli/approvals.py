@@ -51,15 +51,15 @@ from twinledger.client.internal.writing import (
     digest_of,
     limit_sentences,
 )
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import legible_quote, printable, shortened
-from twinledger.proofs.wording.catalogue import describe
-from twinledger.proofs.wording.phrases import listing, without_escapes
-from twinledger.twins.approvals import Seat
-from twinledger.twins.rules.records import version_name
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.untrusted import legible_quote, printable, shortened
+from twinledger.core.proofs.wording.catalogue import describe
+from twinledger.core.proofs.wording.phrases import listing, without_escapes
+from twinledger.core.twins.approvals import Seat
+from twinledger.core.twins.rules.records import version_name
 
 _HASH_BYTES: Final = 32
 _CELL_LENGTH_MAX: Final = 60

@@ -14,11 +14,11 @@ from twinledger.cli.shell.rendering import value_text
 from twinledger.client import Twin, TwinCondition
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import Seen, alarm_sentences, digest_of, limit_sentences
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.escapes import twin_name
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.untrusted import printable
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.escapes import twin_name
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.untrusted import printable
 
 if TYPE_CHECKING:
     from twinledger.mirror.alarms.answers import RaisedAlarm

@@ -32,6 +32,9 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.client import AddedModels, InvalidDocuments, Ledger, operations, proofs
+from twinledger.client.dtdl.parser import DOCUMENT_BYTES_MAX, parse
+from twinledger.client.dtdl.problems import PROBLEMS_MAX, Problem
+from twinledger.client.dtdl.python_source import FIRST_LINE, python_source
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import (
     audience,
@@ -41,24 +44,21 @@ from twinledger.client.internal.writing import (
     registrations,
     writer_of,
 )
-from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
-from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
-from twinledger.dtdl.python_source import FIRST_LINE, python_source
-from twinledger.files import paths, platform
-from twinledger.files.text import plain_text
-from twinledger.files.user_files import (
+from twinledger.core.inputs.findings import findings
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.models.describing import Part, label, parts_by_path
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.system.files import paths, platform
+from twinledger.system.files.text import plain_text
+from twinledger.system.files.user_files import (
     errors_naming,
     is_model_file,
     read_file,
     replace_file,
     write_new_file,
 )
-from twinledger.inputs.findings import findings
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.describing import Part, label, parts_by_path
-from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
 _READ_SECONDS = 30.0

@@ -4,7 +4,6 @@ from typing import Final
 
 import click
 
-from twinledger.cli import former_names
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 
 COMMANDS: Final = {
@@ -108,6 +107,3 @@ def root() -> None:
     Each thing has an entry (its twin), each company (a member) runs a server (a node) with a copy,
     and every change is signed, so that anyone can later prove who wrote what and when.
     """
-
-
-former_names.add_to(root)

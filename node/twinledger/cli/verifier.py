@@ -8,8 +8,8 @@ import click
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer
-from twinledger.files import html_verifier
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.system.files import html_verifier
 
 
 @exampled_command(

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
 import click
 
+from twinledger.bulk.tables.mapping import TableMapping
+from twinledger.bulk.tables.table import argument
 from twinledger.cli import verify_page
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import report, report_json
@@ -20,34 +22,32 @@ from twinledger.cli.shell.output import explains, print_json, wants_json
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.verify_page import InputFile, Inputs
-from twinledger.consortium.recovery.file import RecoveryFile
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import argument
-from twinledger.files import durable
-from twinledger.files.text import as_signed, as_written
-from twinledger.ledger.content.header import read_chunks
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import path_name
-from twinledger.ledger.transaction import CHAIN_ID_SIZE
-from twinledger.ledger.untrusted import legible
-from twinledger.proofs import approvals, erasures, traces
-from twinledger.proofs.bundle import MAX_BYTES, Bundle
-from twinledger.proofs.checking.openings import with_file
-from twinledger.proofs.checking.recovery import check_not_truncated
-from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.checking.totals import check_samples, order_of_recording
-from twinledger.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
-from twinledger.proofs.verify import verify as verify_bundle
-from twinledger.proofs.wording.catalogue import say, sentences
-from twinledger.proofs.wording.phrases import plural
-from twinledger.proofs.wording.shapes import totals_of
-from twinledger.twins import state_kinds
+from twinledger.core.consortium.recovery.file import RecoveryFile
+from twinledger.core.ledger.content.header import read_chunks
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.ledger.transaction import CHAIN_ID_SIZE
+from twinledger.core.ledger.untrusted import legible
+from twinledger.core.proofs import approvals, erasures, traces
+from twinledger.core.proofs.bundle import MAX_BYTES, Bundle
+from twinledger.core.proofs.checking.openings import with_file
+from twinledger.core.proofs.checking.recovery import check_not_truncated
+from twinledger.core.proofs.checking.result import Proven
+from twinledger.core.proofs.checking.totals import check_samples, order_of_recording
+from twinledger.core.proofs.verify import check_head_not_truncated, trusted_head, verify_recovery
+from twinledger.core.proofs.verify import verify as verify_bundle
+from twinledger.core.proofs.wording.catalogue import say, sentences
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.proofs.wording.shapes import totals_of
+from twinledger.core.twins import state_kinds
+from twinledger.system.files import durable
+from twinledger.system.files.text import as_signed, as_written
 
 if TYPE_CHECKING:
-    from twinledger.proofs.checking import series as series_checks
+    from twinledger.core.proofs.checking import series as series_checks
 else:
-    series_checks = deferred("twinledger.proofs.checking.series")
+    series_checks = deferred("twinledger.core.proofs.checking.series")
 
 _EXIT_IN_PART: Final = 3
 _TERMINAL_LINES_MAX: Final = 60

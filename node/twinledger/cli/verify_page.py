@@ -9,9 +9,9 @@ from importlib.metadata import version
 from pathlib import PurePath
 from typing import Final
 
-from twinledger.ledger.untrusted import legible
-from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.wording.phrases import listing, moment, name
+from twinledger.core.ledger.untrusted import legible
+from twinledger.core.proofs.checking.result import Proven
+from twinledger.core.proofs.wording.phrases import listing, moment, name
 
 BEGINNING: Final = "<!doctype html>\n<!-- Written by twinledger verify. -->\n"
 """Every page begins with this, so that the command can tell its own pages from other files."""

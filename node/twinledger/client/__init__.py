@@ -18,28 +18,15 @@ Read in this order:
 * ``plans/``: the form and the findings of one transaction. Every write passes through it.
 * ``delivery/``: many transactions, in order or at once.
 * ``content/``: private properties and files, which go to and come from their holders only.
-* ``correcting/``, ``approvals/``, ``importing/``, ``exporting/`` and ``typed/``, one feature each.
+* ``correcting/``, ``approvals/`` and ``typed/``, one feature each.
 * ``governing/``: the checks before a proposal or a vote.
 * ``blocking/``: the blocking client, generated from the asynchronous one.
-* ``former_names``: what programs used before 1.0.0.
+* ``dtdl/`` and ``rule_text/``: the readers of models and of rules.
 
 The public names are listed once, in ``__init__.pyi`` (``stubs``). ``internal/`` lists the further
 ones that twinledger's other parts use.
 """
 
-from importlib import import_module
-from typing import Any
-
 from twinledger.client.stubs import lazy_names
 
-former_names = import_module(".former_names", __name__)
-AccessRule = former_names.AccessRule
-
-__all__, _load = lazy_names(globals())
-
-
-def __getattr__(name: str) -> Any:
-    """Imports a public name on first use."""
-    value = _load(former_names.RENAMED.get(name, name))
-    former_names.attach()
-    return value
+__all__, __getattr__ = lazy_names(globals())

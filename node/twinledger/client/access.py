@@ -2,9 +2,6 @@
 
 from collections.abc import Iterable, Sequence
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Count, Seconds, Time
-from twinledger.arguments.names import KeyName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
@@ -16,11 +13,14 @@ from twinledger.client.reading.twin_rules import following
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.credentials.identity import Identity
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName, member_of
-from twinledger.twins.access_rules import Effect, FleetRule, Permission, permissions_under
-from twinledger.twins.fleets import fleet_name
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import MemberName, member_of
+from twinledger.core.twins.access_rules import Effect, FleetRule, Permission, permissions_under
+from twinledger.core.twins.fleets import fleet_name
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Count, Seconds, Time
+from twinledger.system.arguments.names import KeyName, TwinName
+from twinledger.system.credentials.identity import Identity
 
 
 @checked_methods

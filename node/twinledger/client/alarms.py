@@ -5,7 +5,6 @@ from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from twinledger.arguments.forms import Time
 from twinledger.client import missed_alarms, operations
 from twinledger.client.connection.warning import warn
 from twinledger.client.missed_alarms import NO_CLOSING, Closing
@@ -15,11 +14,12 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.proofs.wording.phrases import moment
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.proofs.wording.phrases import moment
+from twinledger.system.arguments.forms import Time
+from twinledger.system.credentials.identity import Identity
 
 EXAMINED_MAX = 5_000
 """The updates that are read to count alarms."""

@@ -18,10 +18,10 @@ from twinledger.client.reading.streams import after_block
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PropertyValue
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.twins.commands import Command
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.twins.commands import Command
 
 _JUMP_POLL_SECONDS: Final = 0.2
 """How soon a caller that waits for an answer notices that a test ledger has been advanced."""

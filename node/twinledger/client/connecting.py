@@ -8,17 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final, NoReturn
 
-from twinledger.arguments.checking import checked
-from twinledger.arguments.forks import is_forked, refuse_if_forked
-from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.all_members import ask_all
 from twinledger.client.connection.attempts import LATE_SECONDS, Deadline
-from twinledger.client.connection.failures import (
-    RETRYABLE,
-    TLS_MISCONFIGURED,
-    NotSigned,
-    cancel_and_wait,
-)
+from twinledger.client.connection.failures import NotSigned
 from twinledger.client.connection.ledger_time import LIFETIME_US
 from twinledger.client.connection.nodes import (
     Endpoint,
@@ -35,11 +27,15 @@ from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.single_node import ask_consortium
 from twinledger.client.reading.verified_reads import VerifiedReads
-from twinledger.consortium.members import Consortium
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile, TrustedNode
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.proofs.checking.trust import TrustState
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.proofs.checking.trust import TrustState
+from twinledger.system.arguments.checking import checked
+from twinledger.system.arguments.forks import is_forked, refuse_if_forked
+from twinledger.system.arguments.forms import Seconds
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.profile import Profile, TrustedNode
+from twinledger.system.rpc import RETRYABLE, TLS_MISCONFIGURED, cancel_and_wait
 from twinledger.v1.consortium_service_pb2 import GetConsortiumResponse
 
 _FIRST_HEAD_SECONDS: Final = 4.0

@@ -6,9 +6,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Count, FiniteSeconds, Seconds, Time
-from twinledger.arguments.names import LinkName, TwinName
 from twinledger.client import operations
 from twinledger.client.approvals.asker import Asker
 from twinledger.client.approvals.conditions import require_no_alarm
@@ -26,17 +23,20 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.findings import Finding
-from twinledger.ledger import names
-from twinledger.ledger.content.reference import FILE
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.proofs.wording.phrases import moment, plural
-from twinledger.queries.handing_over import CONTAINS
-from twinledger.twins.access import CUSTODY_FILES
-from twinledger.twins.custody import CLOCK_LEAD_US_MAX, SINCE_PROTOCOL, CustodyRecord
-from twinledger.twins.private.legs import legs_left
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger import names
+from twinledger.core.ledger.content.reference import FILE
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.proofs.wording.phrases import moment, plural
+from twinledger.core.queries.handing_over import CONTAINS
+from twinledger.core.twins.access import CUSTODY_FILES
+from twinledger.core.twins.custody import CLOCK_LEAD_US_MAX, SINCE_PROTOCOL, CustodyRecord
+from twinledger.core.twins.private.legs import legs_left
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Count, FiniteSeconds, Seconds, Time
+from twinledger.system.arguments.names import LinkName, TwinName
+from twinledger.system.credentials.identity import Identity
 
 PARTS_MAX: Final = 500
 """The parts that are looked for. An approval holds fewer, unless the limits were raised."""

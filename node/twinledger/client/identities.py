@@ -3,8 +3,6 @@
 import time
 from collections.abc import AsyncGenerator
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Seconds, Time
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import rotate_key
@@ -14,11 +12,13 @@ from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.consortium.identities import IdentityRecord, endorse_admin
-from twinledger.credentials.identity import Identity
-from twinledger.ledger import names
-from twinledger.ledger.heads.endorsement import KeyEndorsement
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.identities import IdentityRecord, endorse_admin
+from twinledger.core.ledger import names
+from twinledger.core.ledger.heads.endorsement import KeyEndorsement
+from twinledger.core.ledger.roles import Role
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Seconds, Time
+from twinledger.system.credentials.identity import Identity
 from twinledger.v1 import consortium_service_pb2
 
 

@@ -7,14 +7,11 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import READ_LATER, Count, FiniteSeconds, Seconds
-from twinledger.arguments.names import TwinPrefix
+from twinledger.bulk.exporting.result import Export, ExportProgress
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.content.opening import Opener, opened_proof
-from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan, plan_or_operations
 from twinledger.client.plans.planner import Planner
@@ -35,7 +32,7 @@ from twinledger.client.reading.single_node import read_evidence, read_status
 from twinledger.client.reading.truncated_head import detecting_truncation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records import notebook
-from twinledger.client.records.chain import Block, Head, NodeStatus
+from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
@@ -46,15 +43,20 @@ from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.signing import sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.proposals import Proposal
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import watched_id
-from twinledger.ledger.heads.endorsement import KeyEndorsement
+from twinledger.core.consortium.governance.proposals import Proposal
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import watched_id
+from twinledger.core.ledger.heads.endorsement import KeyEndorsement
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import READ_LATER, Count, FiniteSeconds, Seconds
+from twinledger.system.arguments.names import TwinPrefix
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.node_status import NodeStatus
 
 if TYPE_CHECKING:
+    from twinledger.bulk.importing import imports as imports_module
     from twinledger.client import access as access_module
     from twinledger.client import custody as custody_module
     from twinledger.client import identities as identities_module
@@ -68,13 +70,12 @@ if TYPE_CHECKING:
     from twinledger.client.correcting import proving
     from twinledger.client.delivery import pipeline as pipeline_module
     from twinledger.client.delivery import window as window_module
-    from twinledger.client.importing import imports as imports_module
     from twinledger.client.private_series import transport
     from twinledger.client.private_series.reading import holder_calls
     from twinledger.client.private_series.reading import proving as private_proving
     from twinledger.client.records import evidence as evidence_records
     from twinledger.client.typed import calls
-    from twinledger.consortium.operations import nodes
+    from twinledger.core.consortium.operations import nodes
 else:
     evidence_records = deferred("twinledger.client.records.evidence")
     transport = deferred("twinledger.client.private_series.transport")
@@ -88,14 +89,14 @@ else:
     holder_calls = deferred("twinledger.client.private_series.reading.holder_calls")
     private_proving = deferred("twinledger.client.private_series.reading.proving")
     identities_module = deferred("twinledger.client.identities")
-    imports_module = deferred("twinledger.client.importing.imports")
+    imports_module = deferred("twinledger.bulk.importing.imports")
     operated_node = deferred("twinledger.client.operated_node")
     predictions_module = deferred("twinledger.client.predictions")
     series_reads = deferred("twinledger.client.series_reads")
     rules_module = deferred("twinledger.client.rules")
     twins_module = deferred("twinledger.client.twins")
     calls = deferred("twinledger.client.typed.calls")
-    nodes = deferred("twinledger.consortium.operations.nodes")
+    nodes = deferred("twinledger.core.consortium.operations.nodes")
     models_module = deferred("twinledger.client.models")
 
 Source: TypeAlias = Annotated[Iterable[TransactionInput], READ_LATER]
@@ -561,7 +562,7 @@ class Ledger:
         Raises:
             LedgerError: EXPORT_FAILED, ANSWER_INCOMPLETE; BAD_REQUEST if the format is unclear.
         """
-        from twinledger.client.exporting.exports import export  # noqa: PLC0415 - slow to load
+        from twinledger.bulk.exporting.exports import export  # noqa: PLC0415 - slow to load
 
         return await export(
             self._session,

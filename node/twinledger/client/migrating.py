@@ -20,19 +20,19 @@ from twinledger.client.plans.rereading import until_current
 from twinledger.client.plans.writer import Attempt, Writer
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.wire import PropertyValue
-from twinledger.inputs.findings import Finding
-from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_relationship, escape_twin_id
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.names import Section
-from twinledger.ledger.untrusted import printable
-from twinledger.twins.access_rules import RELATIONSHIPS
-from twinledger.twins.models import ValueType
-from twinledger.twins.operations.exposure import path_of
-from twinledger.twins.records import Action
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_relationship, escape_twin_id
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.twins.access_rules import RELATIONSHIPS
+from twinledger.core.twins.models import ValueType
+from twinledger.core.twins.operations.exposure import path_of
+from twinledger.core.twins.records import Action
 from twinledger.v1 import operation_pb2
 
 _PRIVATE: Final = "it is private, and its unit or enum changes; rename it in the new model"

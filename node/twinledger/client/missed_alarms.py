@@ -9,13 +9,19 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.rule_pages import rule_page
 from twinledger.client.records.twins import Twin, TwinUpdate
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.twins.records import Action
-from twinledger.twins.rules.deciding import NOTICE_FAILED, Budget, entry_at, leaf_keys, truth_of
-from twinledger.twins.rules.definitions import ActionKind, Definition, RuleKind, twin_scope
-from twinledger.twins.rules.expressions import own_paths
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.twins.records import Action
+from twinledger.core.twins.rules.deciding import (
+    NOTICE_FAILED,
+    Budget,
+    entry_at,
+    leaf_keys,
+    truth_of,
+)
+from twinledger.core.twins.rules.definitions import ActionKind, Definition, RuleKind, twin_scope
+from twinledger.core.twins.rules.expressions import own_paths
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 _RULES_MAX: Final = 1_000

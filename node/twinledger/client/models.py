@@ -9,8 +9,6 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation, register_model, set_private_model
@@ -21,37 +19,39 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.consortium.namespaces import require_namespaces
-from twinledger.files.user_files import hidden_model_files, read_model_files
-from twinledger.inputs.findings import Finding, findings
-from twinledger.ledger import names
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models import ModelRecord
-from twinledger.twins.models.describing import difference
-from twinledger.twins.private.defaults import (
+from twinledger.core.consortium.namespaces import require_namespaces
+from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.ledger import names
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.models import ModelRecord
+from twinledger.core.twins.models.describing import difference
+from twinledger.core.twins.private.defaults import (
     PrivateModel,
     decode_private_models,
     private_models_key,
 )
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Seconds
+from twinledger.system.files.user_files import hidden_model_files, read_model_files
 from twinledger.v1 import consortium_service_pb2
 from twinledger.v1.model_pb2 import Model
 
 if TYPE_CHECKING:
+    from twinledger.client.dtdl import parser, writing
+    from twinledger.client.dtdl import problems as dtdl_problems
     from twinledger.client.private_series import privacy
     from twinledger.client.sending import packing
-    from twinledger.dtdl import parser, writing
-    from twinledger.dtdl import problems as dtdl_problems
 else:
     privacy = deferred("twinledger.client.private_series.privacy")
     packing = deferred("twinledger.client.sending.packing")
-    parser = deferred("twinledger.dtdl.parser")
-    dtdl_problems = deferred("twinledger.dtdl.problems")
-    writing = deferred("twinledger.dtdl.writing")
+    parser = deferred("twinledger.client.dtdl.parser")
+    dtdl_problems = deferred("twinledger.client.dtdl.problems")
+    writing = deferred("twinledger.client.dtdl.writing")
 
 Document: TypeAlias = str | os.PathLike[str] | Mapping[str, Any] | Sequence[Mapping[str, Any]]
 """The path of a DTDL file or of a folder of them, or a document as `json.load` returns it."""

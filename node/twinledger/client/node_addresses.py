@@ -6,12 +6,12 @@ The ledger accepts any address and any bytes (``consortium.distinct``), so only 
 import ipaddress
 from collections.abc import Iterator
 
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.nodes import Node
-from twinledger.credentials.certificates import check as check_certificate
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.names import host_and_port
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.nodes import Node
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.names import host_and_port
+from twinledger.system.credentials.certificates import check as check_certificate
 
 
 @frozen

@@ -7,15 +7,15 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.attempts import Attempts, Deadline
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.single_node import read_status
-from twinledger.client.records.chain import NodeStatus, warnings_of
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Seconds
+from twinledger.system.node_status import NodeStatus, warnings_of
 from twinledger.v1 import operator_service_pb2
 
 _POLL_SECONDS: Final = 0.1

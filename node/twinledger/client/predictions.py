@@ -3,9 +3,6 @@
 from collections.abc import Iterable
 from operator import itemgetter
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import FiniteSeconds, Seconds, Time
-from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.plans.writer import Writer
@@ -15,17 +12,20 @@ from twinledger.client.samples import Pairs, samples_by_series
 from twinledger.client.sending.consent import consenting
 from twinledger.client.series_reads import SeriesReader
 from twinledger.client.wire import Value
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.frozen import frozen
-from twinledger.predictions import form
-from twinledger.predictions.form import (
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.predictions import form
+from twinledger.core.predictions.form import (
     ModelHash,
     Prediction,
     PredictionInput,
     PredictionKind,
     PredictionTarget,
 )
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import FiniteSeconds, Seconds, Time
+from twinledger.system.arguments.names import PathName, TwinName
 
 
 @frozen

@@ -11,43 +11,43 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from twinledger.arguments.checking import checked, checked_methods
-from twinledger.arguments.forms import Count, Time
-from twinledger.arguments.names import KeyName, PathName, TwinName
 from twinledger.client.wire import request
-from twinledger.files import durable
-from twinledger.files.text import as_written
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.content.reference import content_path
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.transaction import transaction_id
-from twinledger.proofs import signed_transactions
-from twinledger.proofs.bundle import MAX_BYTES, Bundle
-from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.checking.trust import TrustState
-from twinledger.proofs.claims import PropertyClaim
-from twinledger.proofs.verify import check_claim, trusted_head, verify
-from twinledger.twins.approvals import approval_key
-from twinledger.twins.content.records import content_leaf_key
-from twinledger.twins.models import model_key
-from twinledger.twins.series.range_totals import check_range, covering_keys
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger.content.reference import content_path
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.transaction import transaction_id
+from twinledger.core.proofs import signed_transactions
+from twinledger.core.proofs.bundle import MAX_BYTES, Bundle
+from twinledger.core.proofs.checking.result import Proven
+from twinledger.core.proofs.checking.trust import TrustState
+from twinledger.core.proofs.claims import PropertyClaim
+from twinledger.core.proofs.verify import check_claim, trusted_head, verify
+from twinledger.core.twins.approvals import approval_key
+from twinledger.core.twins.content.records import content_leaf_key
+from twinledger.core.twins.models import model_key
+from twinledger.core.twins.series.range_totals import check_range, covering_keys
+from twinledger.system.arguments.checking import checked, checked_methods
+from twinledger.system.arguments.forms import Count, Time
+from twinledger.system.arguments.names import KeyName, PathName, TwinName
+from twinledger.system.files import durable
+from twinledger.system.files.text import as_written
 from twinledger.v1 import ledger_service_pb2 as pb
 
 if TYPE_CHECKING:
-    from twinledger.ledger.content import header
-    from twinledger.proofs import approvals, traces
-    from twinledger.proofs.checking import openings
-    from twinledger.proofs.series import result as series_result
+    from twinledger.core.ledger.content import header
+    from twinledger.core.proofs import approvals, traces
+    from twinledger.core.proofs.checking import openings
+    from twinledger.core.proofs.series import result as series_result
 else:
-    series_result = deferred("twinledger.proofs.series.result")
-    header = deferred("twinledger.ledger.content.header")
-    openings = deferred("twinledger.proofs.checking.openings")
-    approvals = deferred("twinledger.proofs.approvals")
-    traces = deferred("twinledger.proofs.traces")
+    series_result = deferred("twinledger.core.proofs.series.result")
+    header = deferred("twinledger.core.ledger.content.header")
+    openings = deferred("twinledger.core.proofs.checking.openings")
+    approvals = deferred("twinledger.core.proofs.approvals")
+    traces = deferred("twinledger.core.proofs.traces")
 
 
 @frozen
@@ -344,7 +344,7 @@ def verified(raw: bytes, question: Question, chain_id: bytes, trusted: TrustedHe
     """Verifies a bundle, checks that it answers the question, and returns it as a proof.
 
     Raises:
-        LedgerError: as `twinledger.proofs.verify` does; PROOF_INVALID if it proves something else.
+        LedgerError: as `twinledger.core.proofs.verify` does; PROOF_INVALID if it proves something else.
     """
     proven = verify(raw, chain_id, trusted.trust if trusted else None)
     if not answers(Bundle.decode(raw).claim, question):

@@ -9,9 +9,6 @@ from functools import partial
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Seconds
-from twinledger.arguments.names import TwinName
 from twinledger.client import operations
 from twinledger.client.approvals.asker import require_protocol_2
 from twinledger.client.connection.failures import Rejected
@@ -31,20 +28,23 @@ from twinledger.client.reading import twin_rules
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
+from twinledger.client.rule_text import Checked, InvalidRule, heading, require_protocol
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
-from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
-from twinledger.credentials.identity import Identity
-from twinledger.files.user_files import errors_naming
-from twinledger.inputs.findings import Finding
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.untrusted import excerpt
-from twinledger.rule_text import Checked, InvalidRule, heading, require_protocol
-from twinledger.twins.rules.definitions import rule_name
-from twinledger.twins.rules.records import version_name
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.rules.definitions import rule_name
+from twinledger.core.twins.rules.records import version_name
+from twinledger.core.twins.rules.well_formed import read_definition
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Seconds
+from twinledger.system.arguments.names import TwinName
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.files.user_files import errors_naming
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.rule_pb2 import RuleDefinition
 

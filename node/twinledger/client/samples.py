@@ -12,24 +12,24 @@ from itertools import compress, count, groupby, pairwise
 from operator import gt
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, TypeAlias
 
-from twinledger.arguments.checking import checked_fields
-from twinledger.arguments.forms import READ_LATER, Time
 from twinledger.client.wire import PropertyValue, Value, from_message, to_message
-from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, microseconds, stated_microseconds
-from twinledger.ledger.canonical import Timestamp, encode
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import value_to_json
-from twinledger.ledger.limits import HOUR_US
-from twinledger.segments.scans import surely_ascends
-from twinledger.twins.records import SAMPLE_BYTES_MAX, SAMPLE_LEAD_US_MAX, SAMPLE_MAGNITUDE_MAX
-from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.core.inputs.times import SECONDS_OR_MILLISECONDS, microseconds, stated_microseconds
+from twinledger.core.ledger.canonical import Timestamp, encode
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import value_to_json
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.segments.scans import surely_ascends
+from twinledger.core.twins.records import SAMPLE_BYTES_MAX, SAMPLE_LEAD_US_MAX, SAMPLE_MAGNITUDE_MAX
+from twinledger.core.twins.series.totals import CALENDAR_END_US
+from twinledger.system.arguments.checking import checked_fields
+from twinledger.system.arguments.forms import READ_LATER, Time
 from twinledger.v1 import telemetry_pb2
 
 if TYPE_CHECKING:
-    from twinledger.proofs.series import gaps as gaps_module
+    from twinledger.core.proofs.series import gaps as gaps_module
 else:
-    gaps_module = deferred("twinledger.proofs.series.gaps")
+    gaps_module = deferred("twinledger.core.proofs.series.gaps")
 
 Pairs: TypeAlias = Annotated[Iterable[tuple[Time, Value]], READ_LATER]
 """The samples of a series: pairs of a time and a value, or `Samples`."""

@@ -9,7 +9,6 @@ from contextlib import AsyncExitStack, aclosing
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from twinledger.arguments.forms import Time
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.reading import twin_requests
@@ -17,11 +16,12 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.samples import Samples
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.deferred import deferred
-from twinledger.twins.series.corrections import Correction
-from twinledger.twins.series.range_totals import Totals
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.twins.series.corrections import Correction
+from twinledger.core.twins.series.range_totals import Totals
+from twinledger.system.arguments.forms import Time
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 if TYPE_CHECKING:

@@ -6,9 +6,6 @@ from datetime import date
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Between, Count, Microseconds, Seconds, Time
-from twinledger.arguments.names import PathName, TwinName
 from twinledger.client.connection.session import Session
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Keep, Privacy
@@ -19,13 +16,16 @@ from twinledger.client.records.shortenings import Shortening
 from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.consent import Consent, consenting, declared_paths
 from twinledger.client.wire import Value
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.series.corrections import Correction, SampleChange
-from twinledger.twins.series.range_totals import Totals
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.series.corrections import Correction, SampleChange
+from twinledger.core.twins.series.range_totals import Totals
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Between, Count, Microseconds, Seconds, Time
+from twinledger.system.arguments.names import PathName, TwinName
+from twinledger.system.credentials.identity import Identity
 
 if TYPE_CHECKING:
     from twinledger.client import series_reads

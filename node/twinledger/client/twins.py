@@ -5,11 +5,8 @@ from decimal import Decimal
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from twinledger.arguments.checking import checked_methods, unchecked
-from twinledger.arguments.forms import Count, FiniteSeconds, Seconds, Time
-from twinledger.arguments.names import LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client import operations
-from twinledger.client.connection.failures import RETRYABLE, NotAccepted, NotSigned
+from twinledger.client.connection.failures import NotSigned
 from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener
 from twinledger.client.operations import Change
@@ -26,11 +23,15 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
 from twinledger.client.twin_series import TwinSeries
 from twinledger.client.wire import Value
-from twinledger.credentials.identity import Identity
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.queries.trace import MAX_TWINS, Direction
-from twinledger.twins.commands import Command
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.queries.trace import MAX_TWINS, Direction
+from twinledger.core.twins.commands import Command
+from twinledger.system.arguments.checking import checked_methods, unchecked
+from twinledger.system.arguments.forms import Count, FiniteSeconds, Seconds, Time
+from twinledger.system.arguments.names import LinkName, PathName, TwinName, TwinPrefix
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.rpc import RETRYABLE, NotAccepted
 
 if TYPE_CHECKING:
     from twinledger.client import alarms, commands, migrating, series_reads

@@ -16,19 +16,19 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias
 
 from google.protobuf.message import Message
 
-from twinledger.arguments.forms import UNCHECKED
-from twinledger.inputs.times import microseconds, stated_microseconds
-from twinledger.ledger import values
-from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue, Timestamp
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
+from twinledger.core.inputs.times import microseconds, stated_microseconds
+from twinledger.core.ledger import values
+from twinledger.core.ledger.canonical import MAX_DEPTH, CanonicalValue, Timestamp
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import Limits
+from twinledger.system.arguments.forms import UNCHECKED
 from twinledger.v1 import operation_pb2, telemetry_pb2, value_pb2
 
 if TYPE_CHECKING:
-    from twinledger.inputs import digits
+    from twinledger.core.inputs import digits
 else:
-    digits = deferred("twinledger.inputs.digits")
+    digits = deferred("twinledger.core.inputs.digits")
 
 PropertyValue: TypeAlias = CanonicalValue
 """A value as reads return it."""

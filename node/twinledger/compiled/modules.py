@@ -29,14 +29,14 @@ _BY_PACKAGE: Final = {
     "execution.rules": "book effects first_edition inputs memory rule_pass turn",
 }
 MODULES: Final = frozenset(
-    f"twinledger.{package}.{name}"
+    f"twinledger.core.{package}.{name}"
     for package, names in _BY_PACKAGE.items()
     for name in names.split()
 )
 """The modules on the path of an update or a sample. Each one more lengthens installing."""
 
 WITH_FLOATS: Final = frozenset(
-    f"twinledger.{name}"
+    f"twinledger.core.{name}"
     for name in ("ledger.canonical", "ledger.values", "segments.columns", "segments.scans")
 )
 """The only ones that may have variables of type float: they know that the value is no int."""
@@ -45,11 +45,11 @@ PACKAGES: Final = (
     "compiled",
     "consensus",
     "v1",
-    "ledger",
-    "consortium",
-    "twins",
-    "segments",
-    "execution",
+    "core/ledger",
+    "core/consortium",
+    "core/twins",
+    "core/segments",
+    "core/execution",
 )
 """All that compiled modules may import: the compiler copies constants and types from there."""
 

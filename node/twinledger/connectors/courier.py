@@ -37,13 +37,13 @@ from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
 from twinledger.connectors.turns import Group, Turns, by_subject
-from twinledger.inputs.fitting import Slot
-from twinledger.inputs.positions import degrees_of, may_hold_position
-from twinledger.ledger.canonical import Timestamp, decode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import path_name
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.untrusted import first_few
+from twinledger.core.inputs.fitting import Slot
+from twinledger.core.inputs.positions import degrees_of, may_hold_position
+from twinledger.core.ledger.canonical import Timestamp, decode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.untrusted import first_few
 
 LEDGER: Final = "the ledger"
 """The subject of problems that hold up all readings."""

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 from twinledger.client import Expired, Ledger, Rejected, SignedTransaction, WritePlan
-from twinledger.client.internal.connection import RETRYABLE, redirected
+from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.writing import (
     Ending,
     Needs,
@@ -31,7 +31,8 @@ from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Row
 from twinledger.connectors.store import OnDisk, Pending, Store
 from twinledger.connectors.turns import by_subject
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.rpc import RETRYABLE
 
 _HELD: Final = "private readings"
 _HELD_SECONDS: Final = 0.5

@@ -10,12 +10,12 @@ from typing import Final
 from twinledger.client import Ledger
 from twinledger.client.internal.writing import TwinModels, planner_of
 from twinledger.connectors.readings import NUMBER_OR_TEXT, Kind, Row
-from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.headers import unit_under
-from twinledger.inputs.units import converted
-from twinledger.inputs.values import is_json
-from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.inputs.headers import unit_under
+from twinledger.core.inputs.units import converted
+from twinledger.core.inputs.values import is_json
+from twinledger.core.ledger.canonical import decode, encode
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 
 _REMEMBER_SECONDS: Final = 300.0
 SLOTS: Final[dict[str, Slot]] = {Kind.SAMPLE: Slot.SERIES, Kind.PROPERTY: Slot.REPORTED}

@@ -22,7 +22,7 @@ from twinledger.client.internal.writing import (
     writer_of,
 )
 from twinledger.connectors.store import Pending
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 
 _UNREADABLE = frozenset({Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.PRUNED})
 

@@ -12,11 +12,11 @@ from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.connectors.outbox import Outbox
 from twinledger.connectors.problems import Problem
-from twinledger.ledger.names import host_and_port
-from twinledger.metrics.plain_http import Answer, listening_socket, serve
+from twinledger.core.ledger.names import host_and_port
+from twinledger.system.metrics.plain_http import Answer, listening_socket, serve
+from twinledger.system.rpc import cancel_and_wait
 
 _PREFIX: Final = "twinledger_outbox_"
 _GAUGES: Final = {

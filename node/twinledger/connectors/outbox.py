@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, Self
 
 from twinledger.client import Identity, Ledger, Profile, PropertyValue, Value, connect
-from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
 from twinledger.client.internal.writing import (
     Consent,
     Keep,
@@ -34,12 +33,13 @@ from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row
 from twinledger.connectors.set_aside import request_retry
 from twinledger.connectors.store import Items, Status, Store
 from twinledger.connectors.unusable import Unusable
-from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.content.reference import READERS_MAX
-from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
-from twinledger.ledger.escapes import path_name
-from twinledger.ledger.untrusted import first_few
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.canonical import decode, encode
+from twinledger.core.ledger.content.reference import READERS_MAX
+from twinledger.core.ledger.errors import Code, LedgerError, as_ledger_error
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.ledger.untrusted import first_few
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.system.rpc import RETRYABLE, cancel_and_wait
 
 MARKS_MAX: Final = 200_000
 _MARK_KEY_LENGTH_MAX: Final = 1000

@@ -21,7 +21,7 @@ from twinledger.connectors.private_table import Series
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.store import OnDisk, Store
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 _SWEEP_SECONDS: Final = 30.0
 _COURIERS_MAX: Final = 1_024

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.client.internal.writing import Privacy
 from twinledger.connectors.readings import Kind, Row
-from twinledger.files.migration import Migration, Progress
+from twinledger.system.files.migration import Migration, Progress
 
 Series: TypeAlias = tuple[str, str]
 """A twin's id and the name of one of its series."""

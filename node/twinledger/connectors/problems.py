@@ -6,9 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import with_own_names
-from twinledger.ledger.untrusted import legible_quote, printable
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import with_own_names
+from twinledger.core.ledger.untrusted import legible_quote, printable
 
 PROBLEMS_MAX: Final = 200
 """How many open problems have a subject of their own. Further ones share one for each code."""

@@ -7,16 +7,16 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from twinledger.arguments.checking import checked_fields
-from twinledger.arguments.forms import Time
 from twinledger.client import Value, operations
 from twinledger.client.internal.writing import Keep, Privacy, from_message, sample_of, to_message
-from twinledger.ledger import names
-from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_path, escape_segment, escape_twin_id
-from twinledger.ledger.limits import PATH_DEPTH_MAX
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import decode, encode
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_path, escape_segment, escape_twin_id
+from twinledger.core.ledger.limits import PATH_DEPTH_MAX
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.system.arguments.checking import checked_fields
+from twinledger.system.arguments.forms import Time
 
 VALUE_BYTES_MAX: Final = 65_536
 NUMBER_OR_TEXT: Final = "number or text"

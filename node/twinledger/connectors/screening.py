@@ -9,7 +9,7 @@ from twinledger.client import Ledger, Permission, Section, Twin
 from twinledger.client.internal.reading import for_each, overlap
 from twinledger.client.internal.writing import writer_of
 from twinledger.connectors.readings import Kind, Row
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 
 REJECTIONS_MAX: Final = 32
 """How many transactions the ledger may reject before one node's word sets readings aside."""

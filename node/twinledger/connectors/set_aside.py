@@ -21,8 +21,8 @@ from twinledger.connectors.store import (
     visiting,
 )
 from twinledger.connectors.unusable import Unusable, code_named
-from twinledger.ledger.canonical import decode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import decode
+from twinledger.core.ledger.errors import Code, LedgerError
 
 _PAGE_ROWS: Final = 100
 _HAS_CODE: Final = "code = coalesce(:code, code)"

@@ -22,11 +22,11 @@ from twinledger.connectors.private_table import IS_GONE, STAYS_PRIVATE, PrivateT
 from twinledger.connectors.problems import Problem
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.unusable import Unusable, UnusableTable, code_named, reason_of
-from twinledger.files import durable, paths, platform
-from twinledger.files.migration import Format
-from twinledger.ledger.canonical import decode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.canonical import decode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
+from twinledger.system.files import durable, paths, platform
+from twinledger.system.files.migration import Format
 
 SEEN_MAX: Final = 500_000
 """How many of the latest readings are remembered, to recognise their repeats."""

@@ -10,12 +10,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from twinledger.arguments.checking import checked_fields
 from twinledger.connectors.private_table import Series
 from twinledger.connectors.readings import Reading
-from twinledger.files.migration import Migration, Progress
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
+from twinledger.system.arguments.checking import checked_fields
+from twinledger.system.files.migration import Migration, Progress
 
 DETAIL_LENGTH_MAX: Final = 300
 COLUMNS: Final = "source, time_us, payload, code, detail, public, note"

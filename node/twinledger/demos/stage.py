@@ -22,15 +22,15 @@ from rich.text import Text
 from twinledger.client import Identity, Ledger, Operation, connect
 from twinledger.client.internal.connection import bearer_token
 from twinledger.client.operations import admit_identity
+from twinledger.core.ledger.catalogue.steps import PROGRAM
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.read_token import MIRROR_METHOD
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.untrusted import legible
 from twinledger.devnet.control import STOP_SECONDS, Devnet
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
 from twinledger.devnet.mirror import MirrorProcess
 from twinledger.devnet.process import Process, child_environment, start_detached
-from twinledger.ledger.catalogue.steps import PROGRAM
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.read_token import MIRROR_METHOD
-from twinledger.ledger.roles import Role
-from twinledger.ledger.untrusted import legible
 
 PATIENCE_SECONDS: Final = 120.0
 """The limit of every wait. It is long because the machine may have much else to do."""

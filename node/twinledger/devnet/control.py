@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import Final, Self
 
 from twinledger.client import connect
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.ledger.catalogue.codes import Code
+from twinledger.core.ledger.errors import LedgerError, suppress_codes
 from twinledger.devnet.failures import why_stopped
 from twinledger.devnet.following import (
     as_on_ledger,
@@ -27,10 +29,8 @@ from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nod
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.devnet.updating import update_folder
 from twinledger.devnet.upgrading import put_in_force
-from twinledger.files.text import plain_text
-from twinledger.files.user_files import read_file, replace_file
-from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError, suppress_codes
+from twinledger.system.files.text import plain_text
+from twinledger.system.files.user_files import read_file, replace_file
 
 LEADER: Final = "leader"
 """The name of the current leader, accepted wherever a node's name is expected."""

@@ -12,11 +12,13 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from twinledger.consensus import NodeId
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
-from twinledger.consortium.members import Member
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.consortium.members import Member
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName, is_name
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.devnet.layout import (
     DEFAULT_IDENTITY,
     FILE_NAME,
@@ -27,15 +29,13 @@ from twinledger.devnet.layout import (
     node_folder,
     profile_path,
 )
-from twinledger.files import platform
-from twinledger.files.user_files import errors_naming, write_new_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName, is_name
-from twinledger.ledger.transaction import Signer
-from twinledger.ledger.untrusted import excerpt
-from twinledger.maintenance.joining import NewMember, create_member
-from twinledger.node.ordering.default_allowance import MIB_OF_A_NEW_NODE
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.server.maintenance.joining import NewMember, create_member
+from twinledger.server.ordering.default_allowance import MIB_OF_A_NEW_NODE
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.files import platform
+from twinledger.system.files.user_files import errors_naming, write_new_file
 
 HOST: Final = "127.0.0.1"
 NODES_MAX: Final = 20

@@ -5,11 +5,11 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Final
 
+from twinledger.core.ledger.catalogue.steps import fill_in
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
-from twinledger.ledger.catalogue.steps import fill_in
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.remedies import commands_to_mend
+from twinledger.server.remedies import commands_to_mend
 
 _REPORT_BYTES: Final = 64 << 10
 """How much of the log's end is searched for the node's report; its last line may be long."""

@@ -14,14 +14,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from twinledger.client import ConsortiumState
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import MemberName, owner_of
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess, running_nodes
 from twinledger.devnet.status import NodeView
-from twinledger.files.user_files import read_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName, owner_of
-from twinledger.node.configuration import load
-from twinledger.storage.folder.record import decode_folder
+from twinledger.server.configuration import load
+from twinledger.server.storage.folder.record import decode_folder
+from twinledger.system.files.user_files import read_file
 
 
 def with_node(layout: Layout, folder: Path) -> tuple[Layout, NodeEntry]:

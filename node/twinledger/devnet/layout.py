@@ -17,13 +17,13 @@ from dataclasses import asdict, field
 from pathlib import Path
 from typing import Any, Final
 
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
-from twinledger.credentials.profile import Profile
-from twinledger.files.text import plain_text
-from twinledger.files.user_files import replace_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.key_files import AskPassphrase, passphrase_of_environment
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.files.text import plain_text
+from twinledger.system.files.user_files import replace_file
 
 FORMAT: Final = 1
 FILE_NAME: Final = "devnet.json"

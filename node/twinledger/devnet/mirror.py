@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.devnet.creation import HOST, free_ports
 from twinledger.devnet.layout import Layout
 from twinledger.devnet.process import Process, log_tail, running_commands, start_detached
-from twinledger.files.user_files import errors_naming, read_file, replace_file
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.web import owner
+from twinledger.system.files.user_files import errors_naming, read_file, replace_file
 
 NAME: Final = "mirror"
 VARIABLE: Final = "TWINLEDGER_DEVNET_MIRROR"

@@ -23,9 +23,9 @@ from typing import Final
 
 import psutil
 
-from twinledger.files import platform
-from twinledger.files.settings import PREFIXES, setting_variables
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files import platform
+from twinledger.system.files.settings import PREFIXES, setting_variables
 
 PROGRAM: Final = ("-m", "twinledger.cli", "node", "run")
 _POLL_SECONDS: Final = 0.02

@@ -10,19 +10,14 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client import ConsortiumState, NodeRole, NodeStatus
-from twinledger.client.internal.connection import (
-    Endpoint,
-    ReadTokens,
-    RemoteNode,
-    endpoints_of,
-    from_rpc,
-)
+from twinledger.client.internal.connection import Endpoint, ReadTokens, RemoteNode, endpoints_of
 from twinledger.client.internal.reading import read_consortium, read_status
-from twinledger.credentials.profile import Profile
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.maintenance.node_folder import own_endpoints
+from twinledger.server.maintenance.node_folder import own_endpoints
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.rpc import from_rpc
 
 _ANSWER_SECONDS: Final = 3.0
 """Long enough for a busy machine, but bounded because a node may hang."""

@@ -11,11 +11,11 @@ from twinledger.client.internal.governing import (
     fill_blocks,
     last_filler,
 )
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.proposals import Status
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.proposals import Status
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
 _SPARE_BLOCKS: Final = (0, 100, 2_000)
 """The room for others' writes during the vote, at each attempt."""

@@ -6,8 +6,15 @@ from typing import Any, Final
 
 from sqlalchemy import BigInteger, literal, select, tuple_
 
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.ledger.names import TwinId, is_rule_version
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.ledger.names import TwinId, is_rule_version
+from twinledger.core.twins.private.bindings import private_series_key
+from twinledger.core.twins.private.contracts import series_at
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.rules import binding, old_data, progress, records
+from twinledger.core.twins.rules.deciding import leaf_keys
+from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.watching import due_us
 from twinledger.mirror.causes import disclosure
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
@@ -16,13 +23,6 @@ from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.mirror.reading.series.past_values import keys_holding
 from twinledger.mirror.reading.sql import bindings as private
 from twinledger.mirror.reading.view import View
-from twinledger.twins.private.bindings import private_series_key
-from twinledger.twins.private.contracts import series_at
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules import binding, old_data, progress, records
-from twinledger.twins.rules.deciding import leaf_keys
-from twinledger.twins.rules.definitions import Second
-from twinledger.twins.rules.watching import due_us
 
 REFUSALS_LISTED: Final = 100
 

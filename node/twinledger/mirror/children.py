@@ -19,7 +19,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.ledger.deferred import import_deferred
+from twinledger.core.ledger.deferred import import_deferred
 
 NICENESS: Final = 10
 """A tenth of a busy core. With less, it could hold a snapshot so long that the writer waits."""

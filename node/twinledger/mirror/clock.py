@@ -11,8 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from twinledger.files import durable, platform
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.system.files import durable, platform
 
 FILE_NAME: Final = "ledger-time"
 _LEAD_US_MAX: Final = 2 * MINUTE_US

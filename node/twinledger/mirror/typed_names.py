@@ -5,8 +5,8 @@ from collections.abc import Collection, Iterable
 from difflib import get_close_matches
 from typing import Final
 
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import some
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import some
 
 _COMMA: Final = re.compile(r",(?![^\[(]{0,256}[\])])")
 """One that is not in the brackets of an own name, such as ``Size (w, h)``."""

@@ -18,10 +18,10 @@ from logging.handlers import RotatingFileHandler
 from pathlib import Path
 from typing import Any, Final, Self
 
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.system.files.user_files import errors_naming
 from twinledger.v1.operation_pb2 import Operation
 
 ACCESS_FILE: Final = "access.jsonl"

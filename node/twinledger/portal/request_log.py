@@ -14,7 +14,7 @@ from urllib.parse import unquote_plus
 from starlette.requests import HTTPConnection
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.untrusted import shortened
 from twinledger.portal import access_log
 from twinledger.portal.web.connections import client_address, network_of
 from twinledger.portal.web.limits import TokenBucket

@@ -13,11 +13,9 @@ from typing import Final, NoReturn
 from fastapi import FastAPI
 from fastapi.responses import PlainTextResponse
 
-from twinledger.client.internal.connection import cancel_and_wait
-from twinledger.exchange.temporary import delete_abandoned
-from twinledger.ledger.deferred import import_deferred
-from twinledger.ledger.errors import LedgerError
-from twinledger.metrics import plain_http
+from twinledger.bulk.temporary import delete_abandoned
+from twinledger.core.ledger.deferred import import_deferred
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.episodes.service import keep_episodes
 from twinledger.mirror.following.follower import Follower
@@ -45,6 +43,8 @@ from twinledger.portal.web import guard, server, switch
 from twinledger.portal.web.entrance import OPEN_REQUESTS
 from twinledger.portal.web.settings import Settings
 from twinledger.portal.webhooks.dispatcher import Dispatcher
+from twinledger.system.metrics import plain_http
+from twinledger.system.rpc import cancel_and_wait
 
 _REPORT_SECONDS: Final = 0.5
 OWN_PATHS: Final = (

@@ -17,8 +17,8 @@ from typing import Final
 from fastapi import APIRouter, Request, Response
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.heads.checkpoint import head_of
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.heads.checkpoint import head_of
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.subtrees import WIDTH
 from twinledger.mirror.reading.view import View

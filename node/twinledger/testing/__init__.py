@@ -23,7 +23,7 @@ else:
         """Imports `TestLedger` on first use; raises MISSING_EXTRA without the node's libraries."""
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from twinledger.files.extras import missing_extra, require_platform
+        from twinledger.system.files.extras import missing_extra, require_platform
 
         require_platform("node")
         try:

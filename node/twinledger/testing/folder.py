@@ -7,15 +7,15 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.consensus import NodeId
-from twinledger.consortium.members import Member
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
+from twinledger.core.consortium.members import Member
 from twinledger.devnet.creation import HOST, signed_genesis
 from twinledger.devnet.layout import DEFAULT_IDENTITY, genesis_path, node_folder
-from twinledger.files import platform
-from twinledger.maintenance.joining import NewMember, create_member
-from twinledger.node.configuration import Configuration
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.server.configuration import Configuration
+from twinledger.server.maintenance.joining import NewMember, create_member
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.files import platform
 from twinledger.testing.nodes import RESERVE_BYTES
 
 DAYS_MAX: Final = 36_500

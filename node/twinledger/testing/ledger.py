@@ -10,26 +10,26 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Self
 
-from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Time
 from twinledger.client import Identity, Ledger, Rejected, Role, SyncLedger, connect, connect_sync
 from twinledger.client.internal.connection import TEST_LEDGERS, LoopThread
 from twinledger.client.internal.writing import sender_of
 from twinledger.client.operations import withdraw
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, NEWEST_VERSION
-from twinledger.consortium.identities import find_identity
-from twinledger.consortium.members import load_consortium
+from twinledger.core.consortium.governance.protocol import KNOWN_VERSIONS, NEWEST_VERSION
+from twinledger.core.consortium.identities import find_identity
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.names import IdentityName, MemberName
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.devnet.creation import check_members
 from twinledger.devnet.layout import DEFAULT_IDENTITY, key_path
-from twinledger.files import platform
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.triggers.schedule import Schedule
-from twinledger.node.open_files import raise_limit
+from twinledger.server.open_files import raise_limit
+from twinledger.system.arguments.checking import checked
+from twinledger.system.arguments.forms import Time
+from twinledger.system.files import platform
 from twinledger.testing import folder
 from twinledger.testing.nodes import Nodes
 from twinledger.testing.triggers import Advance

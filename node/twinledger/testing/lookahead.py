@@ -7,12 +7,12 @@ checks their twins each minute. Here only the condition is evaluated for each of
 from functools import cache
 from typing import Final
 
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.twins.rules.deciding import Budget, Read
+from twinledger.core.twins.rules.evaluating import EvaluationError
+from twinledger.core.twins.rules.expressions import Node
 from twinledger.mirror.triggers.deadlines import next_change_us
-from twinledger.twins.rules.deciding import Budget, Read
-from twinledger.twins.rules.evaluating import EvaluationError
-from twinledger.twins.rules.expressions import Node
 
 COMPARISONS_MAX: Final = 600_000
 """The most minutes that one advance evaluates, for all twins together; a year has 525,600."""

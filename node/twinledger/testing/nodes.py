@@ -6,19 +6,14 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final
 
-from twinledger.client.internal.connection import (
-    TIMEOUT_SECONDS,
-    LedgerTime,
-    SeenHeight,
-    Session,
-    cancel_and_wait,
-)
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.configuration import Configuration
-from twinledger.node.running import RunningNode, await_calls
-from twinledger.storage.chain.store import ChainSnapshot
-from twinledger.storage.disk.room import FreeBytes, free_bytes
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.client.internal.connection import TIMEOUT_SECONDS, LedgerTime, SeenHeight, Session
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.server.configuration import Configuration
+from twinledger.server.running import RunningNode, await_calls
+from twinledger.server.storage.chain.store import ChainSnapshot
+from twinledger.server.storage.disk.room import FreeBytes, free_bytes
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.system.rpc import cancel_and_wait
 
 RESERVE_BYTES: Final = 1 << 20
 """The room that a node sets aside for a full disk; otherwise each would write 64 MiB."""

@@ -8,16 +8,16 @@ from typing import Final
 
 from twinledger.client import Rejected
 from twinledger.client.operations import trigger_rule
-from twinledger.consortium.members import load_consortium
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, MINUTE_US, SECOND_US
-from twinledger.ledger.receipt import Receipt
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US, SECOND_US
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.twins.state_keys import TWINS
 from twinledger.mirror.triggers.outlook import Outlooks
 from twinledger.mirror.triggers.schedule import BATCH_MAX, Entry, Schedule
-from twinledger.storage.chain.store import ChainSnapshot
+from twinledger.server.storage.chain.store import ChainSnapshot
 from twinledger.testing.lookahead import COMPARISONS_MAX, Lookahead
 from twinledger.testing.nodes import Nodes
-from twinledger.twins.state_keys import TWINS
 from twinledger.v1.operation_pb2 import Operation
 
 STOPS_MAX = 20_000

@@ -11,7 +11,7 @@ import { dirname } from "node:path";
 import { build } from "esbuild";
 
 const ROOT = "../../..";
-const VERIFIER = "node/twinledger/proofs/static/verifier.html";
+const VERIFIER = "node/twinledger/core/proofs/static/verifier.html";
 const PUBLIC_SCRIPT = "node/twinledger/portal/public/static/verify.js";
 /** Those that public.ts names, itself or through `describe.ts`. */
 const PUBLIC_TEMPLATES = [

@@ -57,7 +57,7 @@ class CertifiedBody(_message.Message):
     REFUSALS_FIELD_NUMBER: _builtins.int
     refusals: _builtins.bytes
     """Why transactions had no effect, with authors and details: one canonical list, as
-    twinledger.ledger.receipt.decode_refusals reads it. No hash covers this.
+    twinledger.core.ledger.receipt.decode_refusals reads it. No hash covers this.
     """
     @_builtins.property
     def transactions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:

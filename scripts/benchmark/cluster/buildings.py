@@ -32,7 +32,7 @@ model = ifcopenshell.open(sys.argv[1])
 sets = {each.GlobalId: element.get_psets(each) for each in model.by_type("IfcObjectDefinition")}
 """
 _READER: Final = """
-import sys, pathlib, twinledger.exchange.buildings.ifc as ifc
+import sys, pathlib, twinledger.plugins.buildings.ifc as ifc
 records = list(ifc.read_ifc(pathlib.Path(sys.argv[1]), "model"))
 """
 _HEADER: Final = (

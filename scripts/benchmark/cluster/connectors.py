@@ -22,13 +22,13 @@ from scripts.benchmark.cluster.telemetry import SENSORS
 from scripts.benchmark.systems import ledger
 from scripts.benchmark.systems.mqtt import broker, mosquitto
 from twinledger.client import Ledger
-from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.connectors import Outbox, Reading, read_status
-from twinledger.connectors.mqtt import running
-from twinledger.connectors.mqtt.settings import Settings
+from twinledger.core.ledger.errors import invariant
 from twinledger.devnet.creation import HOST
 from twinledger.devnet.layout import Layout, profile_path
-from twinledger.ledger.errors import invariant
+from twinledger.plugins.mqtt import running
+from twinledger.plugins.mqtt.settings import Settings
+from twinledger.system.rpc import cancel_and_wait
 
 _START_US = 1_700_000_000_000_000
 _numbers = itertools.count()

@@ -28,12 +28,12 @@ import grpc
 from scripts.benchmark.load import Measurement
 from scripts.benchmark.machine import cpu_seconds, machine, memory_mb
 from scripts.benchmark.systems.ledger import NODES, client_of, create_twins, twin_name, update
-from twinledger.credentials.certificates import generate_key, self_signed, to_pem
-from twinledger.credentials.channels import open_channel
+from twinledger.core.ledger.content.header import read_chunks
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import HOST, create
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.content.header import read_chunks
+from twinledger.system.credentials.certificates import generate_key, self_signed, to_pem
+from twinledger.system.credentials.channels import open_channel
 
 _MEGABYTE: Final = 1_000_000
 _THINK_S: Final = 0.02

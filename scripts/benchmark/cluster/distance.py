@@ -34,11 +34,11 @@ from scripts.benchmark.systems.ledger import create_twins, streamed
 from twinledger.client import Ledger, connect
 from twinledger.client.operations import create_twin, increment_property, update_twin
 from twinledger.client.reading.light_client import FRESH_SECONDS
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import NodeEntry
-from twinledger.ledger.errors import LedgerError
-from twinledger.node.configuration import ConsensusSection
+from twinledger.server.configuration import ConsensusSection
 
 IN_FLIGHT: Final = 500
 

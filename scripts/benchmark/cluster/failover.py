@@ -14,7 +14,7 @@ from twinledger.client import connect
 from twinledger.client.operations import create_twin
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
-from twinledger.node.configuration import ConsensusSection
+from twinledger.server.configuration import ConsensusSection
 
 NODES = 4
 

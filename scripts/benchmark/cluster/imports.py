@@ -25,7 +25,7 @@ import click
 from scripts.benchmark.cluster.telemetry import SENSORS, measure_rate
 from scripts.benchmark.systems import ledger
 from twinledger.client import Operation, Timestamp, operations
-from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
 
 SAMPLES: Final = 10_000_000
 TWINS: Final = 100_000

@@ -20,11 +20,11 @@ from confluent_kafka import Producer
 
 from tests.support import engines
 from twinledger.client import Ledger, connect, operations
-from twinledger.connectors.kafka.positions import Positions
+from twinledger.core.ledger.errors import invariant
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, profile_path
-from twinledger.ledger.errors import invariant
+from twinledger.plugins.kafka.positions import Positions
 
 TOPIC: Final = "readings"
 POSITIONS: Final = "kafka-plant"

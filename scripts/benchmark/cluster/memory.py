@@ -15,9 +15,9 @@ import click
 from scripts.benchmark.cluster import steady
 from scripts.benchmark.machine import machine, memory_mb
 from twinledger.client import Ledger, Samples, connect, operations
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
-from twinledger.ledger.limits import HOUR_US, SECOND_US
 
 _EACH_TICK: Final = steady.RATE // 2 * steady.TICK_S
 _TICK_US: Final = steady.TICK_S * SECOND_US

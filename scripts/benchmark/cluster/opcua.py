@@ -19,10 +19,10 @@ import psutil
 
 from tests.support.connectors.node_opcua import VARIABLES_OF_A_MACHINE, NodeOpcua
 from twinledger.connectors import read_status
+from twinledger.core.ledger.errors import invariant
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, profile_path
-from twinledger.ledger.errors import invariant
 
 
 def _command(config: Path, *arguments: object) -> list[str]:

@@ -30,11 +30,11 @@ from scripts.benchmark.systems.ledger import NODES, twin_name
 from scripts.benchmark.systems.mqtt import broker, mosquitto
 from tests.support.mirror.receiving import Receiving, write_webhooks
 from twinledger.client import Ledger, connect, operations
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import HOST, create
 from twinledger.devnet.layout import DEFAULT_IDENTITY, profile_path
-from twinledger.ledger.errors import LedgerError
-from twinledger.rule_text import parse_rule
 
 _TWINS: Final = [twin_name(number) for number in range(100)]
 _PROVEN: Final = _TWINS[::25]

@@ -21,12 +21,12 @@ from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from scripts.benchmark.machine import cpu_seconds
 from scripts.benchmark.parts import disk
 from scripts.benchmark.systems import ledger
+from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.cli.shell.sample_files import read_source
 from twinledger.client import Ledger, Operation, Samples, operations
 from twinledger.client.delivery.loads import operations_of, pack
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
 from twinledger.devnet.control import Devnet
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.ledger.limits import DEFAULT_LIMITS
 
 SENSORS = 10
 _START_US = TIME_US - 2 * 365 * 86_400_000_000

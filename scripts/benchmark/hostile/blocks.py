@@ -49,29 +49,29 @@ from scripts.benchmark.parts.models import enum_value, largest_model
 from twinledger.client import Value
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, rotate_key, update_node, vote
-from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces
-from twinledger.consortium.governance.plan import plan_hash
-from twinledger.consortium.governance.proposals import find_proposal
-from twinledger.consortium.identities import endorse_admin
-from twinledger.consortium.members import Admin, Member, load_consortium
-from twinledger.consortium.namespaces import GRANTS_MAX
-from twinledger.consortium.rules import ADMINS_MAX, DEFAULT_RULES, MEMBERS_MAX
-from twinledger.ledger.content.reference import READERS_MAX
-from twinledger.ledger.key_proof import prove_key
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.names import IdentityName, TwinId
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.ledger.values import to_wire
-from twinledger.storage.chain.records import STATE_PREFIX
-from twinledger.storage.disk.database import Database
-from twinledger.storage.disk.failure import REBUILD_CHAIN
-from twinledger.twins.access_rules import Effect, Permission, PolicyPath, Rule, Subject
-from twinledger.twins.commands import load_list
-from twinledger.twins.operations.commands import KEPT_MAX
-from twinledger.twins.operations.rules import ACCEPTED_MAX
-from twinledger.twins.policy import Policy, policy_key
+from twinledger.core.consortium.governance.changes import ChangeRules, GrantNamespaces
+from twinledger.core.consortium.governance.plan import plan_hash
+from twinledger.core.consortium.governance.proposals import find_proposal
+from twinledger.core.consortium.identities import endorse_admin
+from twinledger.core.consortium.members import Admin, Member, load_consortium
+from twinledger.core.consortium.namespaces import GRANTS_MAX
+from twinledger.core.consortium.rules import ADMINS_MAX, DEFAULT_RULES, MEMBERS_MAX
+from twinledger.core.ledger.content.reference import READERS_MAX
+from twinledger.core.ledger.key_proof import prove_key
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.names import IdentityName, TwinId
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.ledger.values import to_wire
+from twinledger.core.twins.access_rules import Effect, Permission, PolicyPath, Rule, Subject
+from twinledger.core.twins.commands import load_list
+from twinledger.core.twins.operations.commands import KEPT_MAX
+from twinledger.core.twins.operations.rules import ACCEPTED_MAX
+from twinledger.core.twins.policy import Policy, policy_key
+from twinledger.server.storage.chain.records import STATE_PREFIX
+from twinledger.server.storage.disk.database import Database
+from twinledger.server.storage.disk.failure import REBUILD_CHAIN
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 from twinledger.v1.rule_pb2 import (

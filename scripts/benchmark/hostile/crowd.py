@@ -12,8 +12,8 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
-from twinledger.credentials.channels import open_channel
 from twinledger.devnet.layout import Layout
+from twinledger.system.credentials.channels import open_channel
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 

@@ -7,12 +7,12 @@ from typing import Any, Final
 from scripts.benchmark.chain import ADMIN, Chain, admin_of
 from scripts.benchmark.hostile.filling import NAMES, Attack, append, many, signed, with_other_admins
 from twinledger.client import operations as op
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.twins import approvals
-from twinledger.twins.access_rules import Effect, Permission, upwards
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins import approvals
+from twinledger.core.twins.access_rules import Effect, Permission, upwards
 from twinledger.v1.operation_pb2 import Operation
 
 _OWNER, _CARRIER = NAMES[:2]

@@ -3,8 +3,8 @@
 Each repeats one kind of work until the steps of an evaluation are used up.
 """
 
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.twins.rules.expressions import Node, node_from_canonical
+from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.core.twins.rules.expressions import Node, node_from_canonical
 
 Flat = list[CanonicalValue]
 

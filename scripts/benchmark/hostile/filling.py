@@ -11,18 +11,18 @@ import click
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import load_consortium
-from twinledger.consortium.rules import MEMBERS_MAX
-from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Block, Execution, Parent
-from twinledger.execution.step import step
-from twinledger.execution.transaction import parse
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US
-from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.transaction import Signer, sign
+from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.consortium.rules import MEMBERS_MAX
+from twinledger.core.execution.prepare import prepare
+from twinledger.core.execution.results import Block, Execution, Parent
+from twinledger.core.execution.step import step
+from twinledger.core.execution.transaction import parse
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, HOUR_US
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.ledger.transaction import Signer, sign
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch, Record

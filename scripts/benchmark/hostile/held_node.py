@@ -14,8 +14,8 @@ from selectors import DefaultSelector, SelectorKey
 from typing import Final, TextIO
 from unittest.mock import patch
 
-from twinledger.node import main
-from twinledger.node.listening.event_loop import EventLoop
+from twinledger.server import main
+from twinledger.server.listening.event_loop import EventLoop
 
 TURNS: Final = "loop.jsonl"
 _SHORTEST_S: Final = 0.001

@@ -41,19 +41,19 @@ from twinledger.client.operations import (
     update_twin,
 )
 from twinledger.consensus import Append, Entry, EntryKind, Index, NodeId, Term, make_entry
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.nodes import Node
-from twinledger.credentials.channels import open_channel
-from twinledger.credentials.node_keys import NodeKeys
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.consortium.nodes import Node
+from twinledger.core.ledger.block import BlockBody
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.ledger.block import BlockBody
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.roles import Role
-from twinledger.node.ordering.proposer import FORWARD_BYTES
-from twinledger.node.peers.consensus_wire import encode
-from twinledger.twins.access_rules import Permission
+from twinledger.server.ordering.proposer import FORWARD_BYTES
+from twinledger.server.peers.consensus_wire import encode
+from twinledger.system.credentials.channels import open_channel
+from twinledger.system.credentials.node_keys import NodeKeys
 from twinledger.v1 import ledger_service_pb2 as ledger_pb
 from twinledger.v1 import peer_service_pb2 as peer_pb
 from twinledger.v1 import twin_service_pb2 as twin_pb

@@ -25,16 +25,16 @@ from scripts.benchmark.hostile.filling import (
     with_other_admins,
 )
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.plan import plan_hash
-from twinledger.consortium.governance.proposals import count as proposal_count
-from twinledger.consortium.rules import DEFAULT_RULES
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.transaction import Signer
-from twinledger.ledger.values import to_wire
-from twinledger.twins import approvals, fleets
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.operations.rules import ACCEPTED_MAX
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.plan import plan_hash
+from twinledger.core.consortium.governance.proposals import count as proposal_count
+from twinledger.core.consortium.rules import DEFAULT_RULES
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.ledger.values import to_wire
+from twinledger.core.twins import approvals, fleets
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.operations.rules import ACCEPTED_MAX
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 from twinledger.v1.rule_pb2 import Expression, RuleDefinition

@@ -9,11 +9,11 @@ from scripts.benchmark.hostile import custody
 from scripts.benchmark.hostile.filling import NAMES, Attack, append, each_member, many, signed
 from scripts.benchmark.hostile.protocol_2 import upgrade
 from twinledger.client import operations as op
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.private.bindings import find_private_twin, private_series_of
-from twinledger.twins.private.changing import SOLD_BYTES_MAX
-from twinledger.twins.private.days import find_day
-from twinledger.twins.tallies import private_bytes
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.private.bindings import find_private_twin, private_series_of
+from twinledger.core.twins.private.changing import SOLD_BYTES_MAX
+from twinledger.core.twins.private.days import find_day
+from twinledger.core.twins.tallies import private_bytes
 from twinledger.v1.operation_pb2 import Operation
 
 _READERS = [f"member:{each}" for each in NAMES[:32]]

@@ -11,16 +11,16 @@ from typing import Any, Final
 from scripts.benchmark.chain import ADMIN, Chain, admin_of, member
 from scripts.benchmark.hostile.filling import append, extending, ground_now, many, recording, signed
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.plan import plan_hash
-from twinledger.execution.transaction import parse
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.receipt import EventKind
-from twinledger.ledger.transaction import Signer
-from twinledger.rule_text import parse_rule
-from twinledger.twins.operations.rules import ACCEPTED_MAX
-from twinledger.twins.rules.binding import FAMILY_RULES_MAX
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.plan import plan_hash
+from twinledger.core.execution.transaction import parse
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.operations.rules import ACCEPTED_MAX
+from twinledger.core.twins.rules.binding import FAMILY_RULES_MAX
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 from twinledger.v1.telemetry_pb2 import Batch, Record

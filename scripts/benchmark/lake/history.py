@@ -16,7 +16,7 @@ import pyarrow as pa
 
 from scripts.benchmark.machine import cores
 from scripts.benchmark.plant.shapes import START_SECONDS
-from twinledger.ledger.limits import DAY_US, SECOND_US
+from twinledger.core.ledger.limits import DAY_US, SECOND_US
 from twinledger.mirror.lake.keeping import figures
 from twinledger.mirror.lake.keeping.rows import SCHEMAS
 from twinledger.mirror.lake.keeping.store import Store

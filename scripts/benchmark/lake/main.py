@@ -27,10 +27,10 @@ from scripts.benchmark.lake.history import FIRST_DAY, Expected, History, write_h
 from scripts.benchmark.machine import cpu_seconds, machine, memory_mb
 from twinledger.client import connect
 from twinledger.client.operations import create_twin
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import HOST, create, free_ports
 from twinledger.devnet.process import log_tail
-from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import PRIVATE_SAMPLES, read_state
 from twinledger.mirror.lake.manifest import FOLDER_NAME, Manifest

@@ -18,8 +18,8 @@ from scripts.benchmark.chain import ADMIN, TIME_US, Chain
 from scripts.benchmark.parts.proofs import four_members
 from twinledger.client import operations as op
 from twinledger.client import proofs
-from twinledger.execution.step import genesis_block
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.execution.step import genesis_block
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer

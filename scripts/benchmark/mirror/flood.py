@@ -22,9 +22,9 @@ from typing import Final, NamedTuple, NoReturn
 
 from scripts.benchmark.systems import ledger
 from twinledger.client import operations
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.names import TwinId
 from twinledger.portal.public import settings
+from twinledger.system.rpc import cancel_and_wait
 
 from .parts import Figure, Setting
 from .writes import RunningMirror, admit_application, http_connection, running_mirror

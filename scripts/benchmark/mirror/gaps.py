@@ -12,16 +12,16 @@ import click
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
-from twinledger.execution.step import genesis_block
-from twinledger.ledger.block import encode_body
+from twinledger.core.execution.step import genesis_block
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.proofs.bundle import Bundle, GenesisAnchor, HeadProof
+from twinledger.core.proofs.claims import BlockProof, HeadClaim
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.progress import Tracker
 from twinledger.mirror.following.storing import Store
 from twinledger.mirror.past.replay.filling import GapFiller
-from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadProof
-from twinledger.proofs.claims import BlockProof, HeadClaim
 
 _STORED_AT_ONCE = 5_000
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from sqlalchemy import select
 
-from twinledger.ledger.errors import invariant
+from twinledger.core.ledger.errors import invariant
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import Database, is_sqlite
 from twinledger.mirror.graphs import maps, queries

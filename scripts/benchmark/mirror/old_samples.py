@@ -15,7 +15,7 @@ import numpy as np
 import pyarrow as pa
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.mirror.database import bulk, lake_index, schema, values
 from twinledger.mirror.database.connecting import Database, is_sqlite
 from twinledger.mirror.database.deriving.typed_values import typed_rows

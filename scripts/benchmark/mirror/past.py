@@ -20,9 +20,9 @@ from twinledger.client import operations as op
 from twinledger.client import proofs
 from twinledger.client.proofs import Proof
 from twinledger.consensus import EntryKind
-from twinledger.execution.results import Execution
-from twinledger.execution.step import genesis_block
-from twinledger.ledger.block import encode_body
+from twinledger.core.execution.results import Execution
+from twinledger.core.execution.step import genesis_block
+from twinledger.core.ledger.block import encode_body
 from twinledger.mirror.cases.assembling import assemble
 from twinledger.mirror.cases.request import CaseRequest
 from twinledger.mirror.database.blocks import Body, CertifiedBlock

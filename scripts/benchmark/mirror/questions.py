@@ -17,12 +17,15 @@ from zoneinfo import ZoneInfo
 
 from sqlalchemy import Connection, Table, update
 
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
-from twinledger.ledger.names import IdentityName, MemberName, TwinId
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.consortium.members import CONSORTIUM_KEY, Consortium, Member
+from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
+from twinledger.core.ledger.names import IdentityName, MemberName, TwinId
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.series.totals import PeriodRecord, TotalsKey, periods_at
+from twinledger.core.twins.state_keys import twin_key
 from twinledger.mirror.database import bulk, schema, values
 from twinledger.mirror.database.connecting import Database, is_sqlite
 from twinledger.mirror.database.deriving.typed_values import typed_rows
@@ -33,9 +36,6 @@ from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.series.totals import PeriodRecord, TotalsKey, periods_at
-from twinledger.twins.state_keys import twin_key
 
 from .parts import Figure, Setting
 

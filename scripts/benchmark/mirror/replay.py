@@ -21,7 +21,7 @@ from scripts.benchmark.load import VALUE_BYTES, Load
 from scripts.benchmark.measuring import measure as measure_load
 from scripts.benchmark.systems import ledger
 from twinledger.client.operations import create_twin
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database

@@ -12,22 +12,22 @@ from typing import Final
 
 from scripts.benchmark.chain import ADMIN, TIME_US, Chain
 from twinledger.client import operations as op
+from twinledger.client.rule_text import parse_rule
 from twinledger.consensus import EntryKind
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import load_consortium
-from twinledger.execution.results import Execution
-from twinledger.execution.step import genesis_block
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.errors import invariant
-from twinledger.ledger.limits import HOUR_US, MINUTE_US
-from twinledger.ledger.transaction import sign
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.execution.results import Execution
+from twinledger.core.execution.step import genesis_block
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.errors import invariant
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.ledger.transaction import sign
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.triggers.finding import Finder
-from twinledger.rule_text import parse_rule
 
 from .parts import Figure, Setting
 

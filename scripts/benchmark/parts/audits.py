@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 
 from scripts.benchmark.chain import Chain
-from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.server.maintenance.auditing.audit import audit_folder
 
 
 @click.command()

@@ -22,12 +22,12 @@ import plyvel
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind, Index
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.limits import RANGES
-from twinledger.ledger.receipt import Receipt
-from twinledger.storage.log.records import Position
-from twinledger.storage.snapshots.content import take_snapshot
-from twinledger.storage.snapshots.format import raft_snapshot
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.limits import RANGES
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.server.storage.log.records import Position
+from twinledger.server.storage.snapshots.content import take_snapshot
+from twinledger.server.storage.snapshots.format import raft_snapshot
 
 SENSORS = 200
 DAY_S = 86_400

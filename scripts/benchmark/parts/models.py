@@ -17,8 +17,8 @@ import click
 from scripts.benchmark.chain import Chain
 from scripts.benchmark.parts.updates import TWINS, append, update_us
 from twinledger.client import operations as op
-from twinledger.twins.models import compile_model, read_model
-from twinledger.twins.models.table import TABLE_BYTES_MAX
+from twinledger.core.twins.models import compile_model, read_model
+from twinledger.core.twins.models.table import TABLE_BYTES_MAX
 from twinledger.v1.model_pb2 import Model
 
 GOAL_US: Final = 10

@@ -23,22 +23,22 @@ from rich.table import Table
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain, member, witness_key
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
-from twinledger.consortium.members import Member
-from twinledger.consortium.storing import find_endorsement
-from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt
-from twinledger.node.services.proving import ProvenSnapshot
-from twinledger.proofs.building.builder import Builder
-from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.proofs.building.histories import history_claim, transaction_claim
-from twinledger.proofs.checking.trust import TrustState
-from twinledger.proofs.claims import Claim
-from twinledger.proofs.verify import verify
-from twinledger.storage.chain.reader import ChainReader
+from twinledger.core.consortium.members import Member
+from twinledger.core.consortium.storing import find_endorsement
+from twinledger.core.consortium.witnesses import certify, witness_set
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.proofs.building.builder import Builder
+from twinledger.core.proofs.building.change_paths import ChangePaths
+from twinledger.core.proofs.building.histories import history_claim, transaction_claim
+from twinledger.core.proofs.checking.trust import TrustState
+from twinledger.core.proofs.claims import Claim
+from twinledger.core.proofs.verify import verify
+from twinledger.server.services.proving import ProvenSnapshot
+from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.v1 import operation_pb2
 
 NAMES = ("utility", "maker", "plant", "regulator")

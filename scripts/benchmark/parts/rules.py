@@ -26,14 +26,14 @@ from scripts.benchmark.hostile import filling, second_edition
 from scripts.benchmark.hostile.expressions import EXPRESSIONS, PROPERTIES
 from scripts.benchmark.parts.updates import NextBlock, append, use_newest_protocol
 from twinledger.client import operations as op
+from twinledger.client.rule_text import parse_rule
 from twinledger.compiled import FORM
-from twinledger.consortium.members import Member
-from twinledger.execution.results import Execution
-from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US
-from twinledger.ledger.receipt import EventKind, Receipt
-from twinledger.rule_text import parse_rule
-from twinledger.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
-from twinledger.twins.rules.printing import print_expression
+from twinledger.core.consortium.members import Member
+from twinledger.core.execution.results import Execution
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, HOUR_US
+from twinledger.core.ledger.receipt import EventKind, Receipt
+from twinledger.core.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
+from twinledger.core.twins.rules.printing import print_expression
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 GOAL_US: Final = 5

@@ -28,8 +28,8 @@ from scripts.benchmark.chain import Chain, unchecked
 from scripts.benchmark.load import KEYS
 from scripts.benchmark.machine import written_bytes
 from twinledger.consensus import EntryKind
-from twinledger.execution.results import Block, Parent
-from twinledger.execution.step import limits_of, step
+from twinledger.core.execution.results import Block, Parent
+from twinledger.core.execution.step import limits_of, step
 
 _EMPTY_CALLS: Final = 50
 _OPENERS: Final = frozenset({"iterator", "raw_iterator", "snapshot", "prefixed_db"})

@@ -21,20 +21,20 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from twinledger.execution.results import Execution
-from twinledger.execution.trees import update_trees
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.names import IdentityName, MemberName, Section, TwinId
-from twinledger.ledger.state import Overlay
-from twinledger.ledger.transaction import TransactionId
-from twinledger.ledger.trees.merkle import EMPTY_ROOT
-from twinledger.ledger.trees.state_tree import TreeUpdate
-from twinledger.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
-from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.log.store import LogStore
-from twinledger.twins.reading import find_twin
-from twinledger.twins.records import Origin, TwinRecord, encode_property
-from twinledger.twins.state_keys import property_key, twin_key
+from twinledger.core.execution.results import Execution
+from twinledger.core.execution.trees import update_trees
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.names import IdentityName, MemberName, Section, TwinId
+from twinledger.core.ledger.state import Overlay
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.core.ledger.trees.state_tree import TreeUpdate
+from twinledger.core.ledger.trees.state_tree_page import EMPTY, Branch, Page, PageKey
+from twinledger.core.twins.reading import find_twin
+from twinledger.core.twins.records import Origin, TwinRecord, encode_property
+from twinledger.core.twins.state_keys import property_key, twin_key
+from twinledger.server.storage.chain.store import ChainStore
+from twinledger.server.storage.log.store import LogStore
 
 GENESIS_HASH = bytes(32)
 PROPERTIES = [f"sensor-{number}" for number in range(8)]

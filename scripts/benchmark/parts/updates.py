@@ -9,16 +9,16 @@ import click
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
-from twinledger.consortium.governance import protocol
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import load_consortium
-from twinledger.execution.prepare import prepare
-from twinledger.execution.results import Block, Execution, Parent
-from twinledger.execution.step import limits_of, step
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.receipt import Receipt
+from twinledger.core.consortium.governance import protocol
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.execution.prepare import prepare
+from twinledger.core.execution.results import Block, Execution, Parent
+from twinledger.core.execution.step import limits_of, step
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.receipt import Receipt
 from twinledger.v1.operation_pb2 import Operation
 
 _PROTOCOL: Final = getattr(protocol, "STABLE_VERSION", max(protocol.KNOWN_VERSIONS))

@@ -23,15 +23,15 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
-from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.credentials import certificates
-from twinledger.credentials.channels import Credential
-from twinledger.ledger.block import BlockBody
-from twinledger.ledger.names import MemberName
-from twinledger.node.peers import bounds as peer_bounds
-from twinledger.node.peers import consensus_wire
-from twinledger.node.peers.node_records import NodeRecords
-from twinledger.node.peers.vote_signatures import NodeSignatures, sign_with
+from twinledger.core.consortium.nodes import Node, NodeCertificate
+from twinledger.core.ledger.block import BlockBody
+from twinledger.core.ledger.names import MemberName
+from twinledger.server.peers import bounds as peer_bounds
+from twinledger.server.peers import consensus_wire
+from twinledger.server.peers.node_records import NodeRecords
+from twinledger.server.peers.vote_signatures import NodeSignatures, sign_with
+from twinledger.system.credentials import certificates
+from twinledger.system.credentials.channels import Credential
 from twinledger.v1.peer_service_pb2 import ConsensusBatch, ExchangeRequest
 
 VOTERS: Final = (4, 7, 21)

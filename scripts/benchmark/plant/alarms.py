@@ -24,9 +24,9 @@ from scripts.benchmark.plant.shapes import SHAPES, START_SECONDS, Shape
 from scripts.benchmark.targets.probes import Named, Scale
 from twinledger.client import Ledger, Samples, connect
 from twinledger.client.operations import create_twin
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US, SECOND_US
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
-from twinledger.ledger.limits import DAY_US, MINUTE_US, SECOND_US
 
 _MEMBER: Final = "plant"
 _SERIES: Final = "temperature"

@@ -27,7 +27,7 @@ from scripts.benchmark.plant.shapes import AGES, SHAPES
 from scripts.benchmark.plant.site import Site
 from scripts.benchmark.targets.probes import Named, Probe, Scale, prefixed
 from scripts.benchmark.targets.turns import end_turn
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
+from twinledger.core.consortium.governance.protocol import KNOWN_VERSIONS
 
 _PRIVATE_PROTOCOL: Final = 3
 _GOAL_TURNS: Final = 2

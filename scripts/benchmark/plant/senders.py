@@ -19,9 +19,9 @@ import click
 from scripts.benchmark.plant.shapes import Shape
 from twinledger.client import connect
 from twinledger.connectors import Outbox, Reading
-from twinledger.connectors.mqtt import running
-from twinledger.connectors.mqtt.settings import Settings
 from twinledger.devnet.layout import Layout, profile_path
+from twinledger.plugins.mqtt import running
+from twinledger.plugins.mqtt.settings import Settings
 
 _UNTIL_FLUSH_SECONDS: Final = 3600
 _TIME_CHECKS: Final = ("plans.time_checks", "writing.time_checks")

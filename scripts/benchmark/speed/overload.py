@@ -25,8 +25,8 @@ from scripts.benchmark.speed import tables
 from scripts.benchmark.speed.results import Interval, Overload, Results
 from scripts.benchmark.systems import ledger
 from twinledger.client import Ledger
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.errors import Code
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _STREAMS: Final = 4

@@ -30,11 +30,11 @@ from twinledger.client.connection.nodes import RemoteNode, endpoints_named, endp
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.ledger import session_of
 from twinledger.client.operations import create_twin, set_property, update_twin
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import NodeEntry
 from twinledger.devnet.status import leader_of
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.v1 import ledger_service_pb2
 from twinledger.v1.operator_service_pb2 import TransferLeadershipRequest
 

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from twinledger.core.ledger.errors import invariant
 from twinledger.devnet.creation import HOST, free_ports
-from twinledger.ledger.errors import invariant
 
 
 def mosquitto() -> str | None:

@@ -8,8 +8,8 @@ import pytest
 
 from tests.support.cli.user import User, until
 from tests.support.twins.dtdl import interface
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.catalogue.steps import Step
 
 ASK = ("--ask", "--reason", "end of life")
 

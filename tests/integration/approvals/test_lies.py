@@ -12,8 +12,8 @@ from tests.support.nodes.lying_node import METHODS, LyingNode, honest, trusting
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, LedgerError, connect
 from twinledger.client import operations as op
+from twinledger.core.twins.approvals import ApprovalRecord
 from twinledger.devnet.upgrading import vote_for_newest
-from twinledger.twins.approvals import ApprovalRecord
 from twinledger.v1 import consortium_service_pb2 as pb
 
 

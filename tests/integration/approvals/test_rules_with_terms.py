@@ -23,9 +23,9 @@ from twinledger.client import (
 from twinledger.client import operations as ops
 from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.reading import twin_rules
-from twinledger.consortium.governance.changes import RemoveMember
+from twinledger.core.consortium.governance.changes import RemoveMember
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.catalogue.steps import Step
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

@@ -25,9 +25,9 @@ from twinledger.client import (
 )
 from twinledger.client import operations as op
 from twinledger.client.sending.disclosure import PlainValues
+from twinledger.core.proofs import approvals
+from twinledger.core.proofs.verify import verify
 from twinledger.devnet.layout import Layout
-from twinledger.proofs import approvals
-from twinledger.proofs.verify import verify
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 BUYER = ["member:maintenance"]

@@ -17,7 +17,7 @@ from tests.support.nodes.single_node import free_address
 from twinledger.client import Identity, Profile, Role, SyncLedger, Timestamp
 from twinledger.client import operations as op
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.credentials.node_keys import NodeKeys
+from twinledger.system.credentials.node_keys import NodeKeys
 
 NEW_YEAR_US = 1_735_689_600_000_000
 SUBMISSIONS = ("LedgerService.Submit", "LedgerService.SubmitStream")

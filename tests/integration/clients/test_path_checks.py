@@ -9,8 +9,8 @@ from tests.integration.clients.site import Site
 from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity, Role
 from twinledger.client import operations as op
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import Signer
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 

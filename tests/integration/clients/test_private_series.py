@@ -13,7 +13,7 @@ from twinledger.client import operations as op
 from twinledger.client.delivery.private.single import PrivateWrite
 from twinledger.client.ledger import writer_of
 from twinledger.client.private_series.privacy import Privacy
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 
 in_go_and_typescript = pytest.mark.parametrize("driver", ["go", "typescript"], indirect=True)
 SAMPLES = {"pulse": [[Timestamp(1_735_732_800_000_000), "a secret"]]}

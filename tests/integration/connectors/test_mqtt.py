@@ -23,9 +23,9 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.single_node import free_address
 from tests.support.servers.mosquitto import Device, Mosquitto, find_program
 from twinledger.client import SyncLedger, connect_sync
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.catalogue.steps import Step
 
 GATEWAY = "utility/gateway"
 START_MS = 1_700_000_000_000

@@ -25,12 +25,12 @@ from tests.support.connectors.in_process import (
 from tests.support.connectors.plant import settings_file
 from tests.support.servers.mosquitto import DEADLINE_S, Mosquitto
 from twinledger.client import Code, LedgerError
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.connectors.mqtt import intake
-from twinledger.connectors.mqtt.intake import Intake
-from twinledger.connectors.mqtt.session import WINDOW, open_session
-from twinledger.connectors.mqtt.settings import BrokerSection, Settings, load
 from twinledger.devnet.layout import Layout
+from twinledger.plugins.mqtt import intake
+from twinledger.plugins.mqtt.intake import Intake
+from twinledger.plugins.mqtt.session import WINDOW, open_session
+from twinledger.plugins.mqtt.settings import BrokerSection, Settings, load
+from twinledger.system.rpc import cancel_and_wait
 
 
 @pytest.mark.parametrize("version", ["5", "3.1.1"])
@@ -65,7 +65,7 @@ def test_a_flood_waits_at_the_broker_while_the_outbox_is_slow(layout, tmp_path, 
             await until(lambda: session.is_full)
             assert len(session._inbox) == WINDOW
             with monkeypatch.context() as patch:  # the answer to a ping waits behind the flood
-                patch.setattr("twinledger.connectors.mqtt.session._ANSWER_SECONDS", 0)
+                patch.setattr("twinledger.plugins.mqtt.session._ANSWER_SECONDS", 0)
                 ping = asyncio.create_task(session.round_trip())
                 for _ in range(10):
                     await asyncio.sleep(0)

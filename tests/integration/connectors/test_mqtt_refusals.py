@@ -12,9 +12,9 @@ from tests.support.connectors.plant import SIGNER, settings_file
 from tests.support.nodes.devnets import running_devnet
 from tests.support.servers.mosquitto import DEADLINE_S, Broker, Device, Mosquitto, find_program
 from twinledger.client import Code, connect, connect_sync
-from twinledger.connectors.mqtt import publishing
-from twinledger.connectors.mqtt.settings import Settings, load
 from twinledger.devnet.layout import Layout
+from twinledger.plugins.mqtt import publishing
+from twinledger.plugins.mqtt.settings import Settings, load
 
 PUBLISH = """
     [[publish]]

@@ -20,14 +20,14 @@ from tests.support.connectors.in_process import (
 from tests.support.connectors.plant import SIGNER, settings_file
 from tests.support.servers.mosquitto import Broker, Device, Mosquitto
 from twinledger.client import Code
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.connectors.mqtt import session as session_module
-from twinledger.connectors.mqtt import subscriptions
-from twinledger.connectors.mqtt.checking import check
-from twinledger.connectors.mqtt.intake import Intake
-from twinledger.connectors.mqtt.session import open_session
-from twinledger.connectors.mqtt.settings import Settings, load
 from twinledger.devnet.layout import Layout
+from twinledger.plugins.mqtt import session as session_module
+from twinledger.plugins.mqtt import subscriptions
+from twinledger.plugins.mqtt.checking import check
+from twinledger.plugins.mqtt.intake import Intake
+from twinledger.plugins.mqtt.session import open_session
+from twinledger.plugins.mqtt.settings import Settings, load
+from twinledger.system.rpc import cancel_and_wait
 
 VERSIONS = pytest.mark.parametrize("version", ["5", "3.1.1"])
 CALM_TICKS = session_module._CALM_TICKS

@@ -15,10 +15,10 @@ from contextlib import aclosing
 from pathlib import Path
 from typing import Any
 
-from twinledger.node.content import fetching, reconciling
-from twinledger.node.main import run
-from twinledger.node.services.holder_service import HolderService
-from twinledger.storage.snapshots import format as snapshot_format
+from twinledger.server.content import fetching, reconciling
+from twinledger.server.main import run
+from twinledger.server.services.holder_service import HolderService
+from twinledger.server.storage.snapshots import format as snapshot_format
 
 HONEST_CHUNKS = 2
 CONFIG = Path(sys.argv[sys.argv.index("--config") + 1]).resolve()

@@ -13,13 +13,13 @@ from scripts.benchmark.links import Links
 from tests.support.nodes.accounts import WITHIN_S
 from twinledger.client import Code, LedgerError, connect_sync
 from twinledger.client import operations as op
+from twinledger.core.ledger.content.header import CHUNK_BYTES
+from twinledger.core.ledger.content.reference import Reference
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
-from twinledger.ledger.content.header import CHUNK_BYTES
-from twinledger.ledger.content.reference import Reference
-from twinledger.node.configuration import load
-from twinledger.node.peers.transport import PROTOCOL_VERSION
-from twinledger.storage.content.store import ContentStore, Listing
+from twinledger.server.configuration import load
+from twinledger.server.peers.transport import PROTOCOL_VERSION
+from twinledger.server.storage.content.store import ContentStore, Listing
 from twinledger.v1.content_service_pb2 import ReadContentRequest
 from twinledger.v1.holder_service_pb2 import FetchContentRequest
 from twinledger.v1.peer_service_pb2 import PeerHello

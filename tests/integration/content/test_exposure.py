@@ -43,9 +43,9 @@ from twinledger.client import (
     connect_sync,
 )
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import from_rpc
 from twinledger.devnet import process
-from twinledger.node.peers.transport import PROTOCOL_VERSION
+from twinledger.server.peers.transport import PROTOCOL_VERSION
+from twinledger.system.rpc import from_rpc
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1.operation_pb2 import MigrateTwin
 from twinledger.v1.peer_service_pb2 import ForwardTransactionsRequest, PeerHello

@@ -33,12 +33,12 @@ from tests.support.storage.disks import fill, small_disk
 from tests.support.storage.items import files_in, flip
 from twinledger.client import Code, LedgerError, connect_sync
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import from_rpc
-from twinledger.credentials.channels import open_channel
-from twinledger.credentials.key_files import passphrase_of_environment
-from twinledger.credentials.node_keys import read_transports
-from twinledger.ledger.content.header import CHUNK_BYTES
-from twinledger.twins.access_rules import Permission
+from twinledger.core.ledger.content.header import CHUNK_BYTES
+from twinledger.core.twins.access_rules import Permission
+from twinledger.system.credentials.channels import open_channel
+from twinledger.system.credentials.key_files import passphrase_of_environment
+from twinledger.system.credentials.node_keys import read_transports
+from twinledger.system.rpc import from_rpc
 from twinledger.v1.holder_service_pb2_grpc import HolderServiceStub
 
 pytestmark = pytest.mark.full

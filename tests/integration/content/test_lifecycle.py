@@ -30,10 +30,10 @@ from tests.support.nodes.membership import Membership, of_operator
 from tests.support.storage.disks import on_disk
 from twinledger.client import Code, Profile, connect, connect_sync
 from twinledger.client import operations as op
-from twinledger.credentials.key_files import passphrase_of_environment
-from twinledger.credentials.node_keys import WITNESS
 from twinledger.devnet.process import NodeProcess
-from twinledger.maintenance import key_rotation
+from twinledger.server.maintenance import key_rotation
+from twinledger.system.credentials.key_files import passphrase_of_environment
+from twinledger.system.credentials.node_keys import WITNESS
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 

@@ -12,7 +12,7 @@ from twinledger import testing
 from twinledger.client import Code, LedgerError, RecordingError, Role, SampleChange
 from twinledger.client import operations as op
 from twinledger.connectors import Outbox, Reading
-from twinledger.ledger.json_form import to_json
+from twinledger.core.ledger.json_form import to_json
 
 PRIVATE = Code.PROPERTY_IS_PRIVATE
 SECRET = "a secret of the patient"

@@ -32,7 +32,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.content.staging import Seed
-from twinledger.ledger.content.header import CHUNK_BYTES, Header
+from twinledger.core.ledger.content.header import CHUNK_BYTES, Header
 from twinledger.v1.content_service_pb2 import GetContentStatusRequest, ReadContentRequest
 
 DATA = os.urandom(2 * CHUNK_BYTES + 5)
@@ -305,7 +305,7 @@ def test_the_blocking_client_reads_empty_and_older_files(proxy: LyingNode, tmp_p
 async def test_a_members_paths_are_listed_across_pages_without_the_erased_ones(
     proxy: LyingNode, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr("twinledger.node.services.content_service.MAX_PAGE", 1)
+    monkeypatch.setattr("twinledger.server.services.content_service.MAX_PAGE", 1)
     async with connected(proxy) as ledger:
         await ledger.twins.create("held-1", set={"a": 1, "b": 2, "c": 3}, readers=[])
         await ledger.content.erase("held-1", "b")

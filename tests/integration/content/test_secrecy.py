@@ -36,11 +36,11 @@ from tests.integration.content.holders import (
 from tests.support.storage.disks import on_disk
 from twinledger.client import Code, connect_sync
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import from_rpc
+from twinledger.core.ledger.content.reference import Reference, Staged
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.names import IdentityName, TwinId
 from twinledger.devnet.upgrading import put_in_force
-from twinledger.ledger.content.reference import Reference, Staged
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.names import IdentityName, TwinId
+from twinledger.system.rpc import from_rpc
 from twinledger.v1.holder_service_pb2 import OfferContentRequest
 from twinledger.v1.holder_service_pb2_grpc import HolderServiceStub
 

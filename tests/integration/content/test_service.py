@@ -15,12 +15,12 @@ from tests.support.nodes.calling import calling_as
 from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.content.header import CHUNK_BYTES, Header, commitment, in_chunks
-from twinledger.ledger.content.reference import Reference, Staged
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.names import TwinId
-from twinledger.node.content import holdings
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.content.header import CHUNK_BYTES, Header, commitment, in_chunks
+from twinledger.core.ledger.content.reference import Reference, Staged
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.server.content import holdings
 from twinledger.v1 import content_service_pb2 as pb
 from twinledger.v1 import model_pb2, operator_service_pb2
 from twinledger.v1.content_service_pb2_grpc import ContentServiceStub

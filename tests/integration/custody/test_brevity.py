@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.cli.user import User
 from twinledger import testing
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

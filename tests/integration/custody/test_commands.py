@@ -4,7 +4,7 @@ import json
 import re
 
 from tests.support.cli.user import User
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
 
 
 def access(site, name):

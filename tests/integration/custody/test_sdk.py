@@ -7,8 +7,8 @@ import pytest
 from twinledger.client import Code, CustodyKind, LedgerError, LedgerWarning, Permission
 from twinledger.client import custody as handing
 from twinledger.client import operations as op
-from twinledger.node.services.approvals import conditions
-from twinledger.twins.private import legs
+from twinledger.core.twins.private import legs
+from twinledger.server.services.approvals import conditions
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.exchange.epcis import PARTIES, document, event, new_box
+from tests.support.bulk.epcis import PARTIES, document, event, new_box
 from twinledger import testing
 
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from tests.support.exchange.epcis import declared, document, event, measuring, new_box, packing
+from tests.support.bulk.epcis import declared, document, event, measuring, new_box, packing
 from twinledger import testing
 from twinledger.client import Permission
 

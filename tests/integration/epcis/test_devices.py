@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.support.exchange.epcis import (
+from tests.support.bulk.epcis import (
     PARTIES,
     declared,
     document,
@@ -18,13 +18,13 @@ from tests.support.exchange.epcis import (
     record_facts,
     related,
 )
-from tests.support.exchange.sealing import seal_series
+from tests.support.bulk.sealing import seal_series
 from twinledger.client import Code, LedgerError, Permission
-from twinledger.client.importing.epcis.vouching import Writers
-from twinledger.exchange.epcis.event_log import samples_of
-from twinledger.exchange.epcis.events import read_event
-from twinledger.ledger.roles import Role
-from twinledger.node.segments.serving import Serving
+from twinledger.core.ledger.roles import Role
+from twinledger.plugins.epcis.documents.event_log import samples_of
+from twinledger.plugins.epcis.documents.events import read_event
+from twinledger.plugins.epcis.importing.vouching import Writers
+from twinledger.server.segments.serving import Serving
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

@@ -6,8 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.support.cli.user import User
-from tests.support.exchange.epcis import (
+from tests.support.bulk.epcis import (
     GLNS,
     document,
     event,
@@ -17,10 +16,11 @@ from tests.support.exchange.epcis import (
     packing,
     passage,
 )
+from tests.support.cli.user import User
 from twinledger import testing
 from twinledger.client import Code, LedgerError, LedgerWarning, Permission, operations
-from twinledger.consortium.governance.changes import ChangeRules
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.consortium.governance.changes import ChangeRules
+from twinledger.core.ledger.catalogue.steps import Step
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

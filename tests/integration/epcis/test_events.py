@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.exchange.epcis import (
+from tests.support.bulk.epcis import (
     declared,
     document,
     event,
@@ -12,9 +12,9 @@ from tests.support.exchange.epcis import (
     related,
 )
 from twinledger import testing
+from twinledger.bulk.importing.delivery import Delivery
 from twinledger.client import Code, LedgerError
-from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.epcis import things
+from twinledger.plugins.epcis.importing import things
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

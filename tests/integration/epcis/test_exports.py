@@ -7,7 +7,7 @@ import tarfile
 import jsonschema_rs
 import pytest
 
-from tests.support.exchange.epcis import declared, document, event, measuring, new_box, packing
+from tests.support.bulk.epcis import declared, document, event, measuring, new_box, packing
 from twinledger import testing
 from twinledger.client import LedgerError
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.support.exchange.epcis import (
+from tests.support.bulk.epcis import (
     PARTIES,
     declared,
     document,
@@ -16,7 +16,7 @@ from tests.support.exchange.epcis import (
 )
 from twinledger import testing
 from twinledger.client import LedgerError, Permission, operations
-from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.core.consortium.governance.changes import ChangeRules
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

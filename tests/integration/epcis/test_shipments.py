@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.exchange.epcis import declared, event, measuring, new_box, packing, passage
+from tests.support.bulk.epcis import declared, event, measuring, new_box, packing, passage
 from twinledger.client import Code, LedgerError, Permission
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")

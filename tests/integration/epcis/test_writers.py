@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.exchange.epcis import (
+from tests.support.bulk.epcis import (
     PARTIES,
     declared,
     document,
@@ -15,7 +15,7 @@ from tests.support.exchange.epcis import (
     related,
 )
 from twinledger.client import Permission, SampleChange
-from twinledger.client.importing.epcis.vouching import Writers
+from twinledger.plugins.epcis.importing.vouching import Writers
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

@@ -15,10 +15,10 @@ from tests.support.cli import commands
 from tests.support.cli.user import WITHIN_S, until
 from tests.support.nodes import forgetful_node
 from twinledger.client.internal.connection import LoopThread
-from twinledger.files import platform
-from twinledger.node.configuration import ConsensusSection
-from twinledger.node.listening.connections import ConnectionWatch
-from twinledger.node.running import await_calls
+from twinledger.server.configuration import ConsensusSection
+from twinledger.server.listening.connections import ConnectionWatch
+from twinledger.server.running import await_calls
+from twinledger.system.files import platform
 from twinledger.testing import TestLedger
 from twinledger.testing.nodes import Nodes, started_node
 

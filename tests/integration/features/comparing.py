@@ -17,7 +17,7 @@ from tests.integration.features.steps import Steps
 from tests.support.cli import commands
 from tests.support.cli.user import WITHIN_S
 from twinledger.client import Code, LedgerError
-from twinledger.ledger.canonical import Timestamp
+from twinledger.core.ledger.canonical import Timestamp
 from twinledger.testing import TestLedger
 
 PATIENCE_S = float(os.environ.get("TWINLEDGER_WALK_PATIENCE_S", WITHIN_S))

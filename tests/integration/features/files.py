@@ -10,10 +10,10 @@ from pathlib import Path
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.node.segments.held import open_copy
-from twinledger.storage.content.files import ItemFiles
-from twinledger.storage.content.segment_files import Copy, DayId
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.server.segments.held import open_copy
+from twinledger.server.storage.content.files import ItemFiles
+from twinledger.server.storage.content.segment_files import Copy, DayId
 
 _MARK = bytes.fromhex("5a17c3e9")
 """The last four bytes of every value as a double."""

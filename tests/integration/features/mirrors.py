@@ -17,7 +17,6 @@ import pytest
 
 from twinledger.cli.mirror import asking, jobs, lake
 from twinledger.client import Profile
-from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following import private_samples
 from twinledger.mirror.following.link import Source
@@ -26,6 +25,7 @@ from twinledger.mirror.lake.keeping.keeper import Keeper
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal import running
 from twinledger.portal.web.settings import Settings
+from twinledger.system.rpc import cancel_and_wait
 
 
 def share_process(patch: pytest.MonkeyPatch, now_us) -> None:

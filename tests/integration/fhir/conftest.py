@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from tests.support.exchange.fhir_clinic import Clinic
+from tests.support.bulk.fhir_clinic import Clinic
 from twinledger import testing
 
 _NUMBERS = count()

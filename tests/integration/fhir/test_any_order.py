@@ -6,7 +6,7 @@ from datetime import datetime
 
 import pytest
 
-from tests.support.exchange.fhir import code, observation, patient, resources_in, write_ndjson
+from tests.support.bulk.fhir import code, observation, patient, resources_in, write_ndjson
 from tests.support.lengths import only_full
 
 PATIENTS = ("p1", "p2")

@@ -2,16 +2,16 @@
 
 import pytest
 
+from tests.support.bulk.fhir import NINE, code, identifier, observation, patient, write_ndjson
+from tests.support.bulk.fhir_clinic import Clinic, erasure_warnings, every_version
 from tests.support.cli.commands import invoke
-from tests.support.exchange.fhir import NINE, code, identifier, observation, patient, write_ndjson
-from tests.support.exchange.fhir_clinic import Clinic, erasure_warnings, every_version
 from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError, Permission, Role
-from twinledger.client.content.fhir import logs
-from twinledger.client.content.fhir.dossiers import Dossier
-from twinledger.client.content.fhir.register import Register
 from twinledger.client.correcting.corrector import SeriesCorrector
-from twinledger.client.importing.fhir import steps
+from twinledger.plugins.fhir.importing import steps
+from twinledger.plugins.fhir.stored import logs
+from twinledger.plugins.fhir.stored.dossiers import Dossier
+from twinledger.plugins.fhir.stored.register import Register
 
 INSURER = ["member:insurer"]
 MISFILED = observation(note=[{"text": "accession 99"}])

@@ -10,7 +10,7 @@ from pathlib import Path
 import jsonschema_rs
 import pytest
 
-from tests.support.exchange.fhir import (
+from tests.support.bulk.fhir import (
     bundle,
     code,
     identifier,
@@ -20,7 +20,7 @@ from tests.support.exchange.fhir import (
     resources_in,
     write_ndjson,
 )
-from tests.support.exchange.fhir_clinic import Clinic
+from tests.support.bulk.fhir_clinic import Clinic
 from tests.support.lengths import only_full
 from twinledger.client import LedgerError, Permission
 

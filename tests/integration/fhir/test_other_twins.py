@@ -7,15 +7,15 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.support.bulk.fhir import EIGHT, NINE, bundle, code, observation, patient
+from tests.support.bulk.fhir_clinic import erasure_warnings, every_version
 from tests.support.cli.pages import DOCS
 from tests.support.cli.user import User, printed
-from tests.support.exchange.fhir import EIGHT, NINE, bundle, code, observation, patient
-from tests.support.exchange.fhir_clinic import erasure_warnings, every_version
 from tests.support.lengths import only_full
 from twinledger.client import Code, LedgerError, Permission, Role
-from twinledger.client.content.fhir import register
-from twinledger.client.importing.fhir import filing, steps
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.plugins.fhir.importing import filing, steps
+from twinledger.plugins.fhir.stored import register
 
 INSURER = ["member:insurer"]
 MISFILED = observation(value=777)

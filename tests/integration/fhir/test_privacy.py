@@ -4,14 +4,14 @@ import hashlib
 
 import pytest
 
+from tests.support.bulk.fhir import NINE, code, identifier, observation, patient, write_ndjson
+from tests.support.bulk.fhir_clinic import Clinic
 from tests.support.cli.commands import invoke
 from tests.support.cli.user import User
-from tests.support.exchange.fhir import NINE, code, identifier, observation, patient, write_ndjson
-from tests.support.exchange.fhir_clinic import Clinic
 from tests.support.lengths import only_full
 from twinledger import testing
 from twinledger.client import Code, LedgerError, Permission, operations
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
 
 INSURER = ["member:insurer"]
 
@@ -193,8 +193,8 @@ def test_an_import_that_another_overtakes_overwrites_nothing(clinic, monkeypatch
     late = clinic.plan(observation(None, 62))
     clinic.load(observation(None, 63))
     with monkeypatch.context() as patch:  # as on another machine, just after its last check
-        patch.setattr("twinledger.client.importing.importer.Importer._is_outdated", is_never)
-        patch.setattr("twinledger.client.importing.journal.Journal.mark", lambda _: late._work.mark)
+        patch.setattr("twinledger.bulk.importing.importer.Importer._is_outdated", is_never)
+        patch.setattr("twinledger.bulk.importing.journal.Journal.mark", lambda _: late._work.mark)
         with pytest.raises(LedgerError, match="perhaps another import"):
             clinic.ledger.imports.run(late)
     clinic.load(observation(None, 62))

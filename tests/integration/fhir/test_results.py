@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from tests.support.exchange.fhir import (
+from tests.support.bulk.fhir import (
     EIGHT,
     MRN,
     NINE,
@@ -15,12 +15,12 @@ from tests.support.exchange.fhir import (
     patient,
     quantity,
 )
-from tests.support.exchange.fhir_clinic import Clinic
+from tests.support.bulk.fhir_clinic import Clinic
 from tests.support.lengths import only_full
+from twinledger.bulk.importing.delivery import Delivery
 from twinledger.client import Code, LedgerError
-from twinledger.client.content.fhir import logs
-from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.fhir import series
+from twinledger.plugins.fhir.importing import series
+from twinledger.plugins.fhir.stored import logs
 
 
 def causes(plan):

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
+from tests.support.bulk.fhir import NINE, bundle, observation, patient, write_ndjson
 from tests.support.cli.commands import invoke
-from tests.support.exchange.fhir import NINE, bundle, observation, patient, write_ndjson
 from twinledger.client import Code, LedgerError, operations
 
 pytestmark = pytest.mark.filterwarnings("ignore:the policy of")

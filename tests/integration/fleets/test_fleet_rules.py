@@ -22,7 +22,7 @@ from twinledger.client import (
 )
 from twinledger.client.connection import read_tokens
 from twinledger.client.connection.warning import redirected
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 

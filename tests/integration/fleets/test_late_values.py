@@ -7,9 +7,9 @@ import pytest
 
 from tests.support.nodes.device_plant import START_US, rejected_since
 from tests.support.nodes.previewing import Site
+from twinledger.bulk.importing.importer import Importer
 from twinledger.client import Code, SyncLedger
 from twinledger.client.delivery.courier import Courier
-from twinledger.client.importing.importer import Importer
 from twinledger.connectors import Kind, Reading, delivery
 from twinledger.devnet.upgrading import vote_for_newest
 

@@ -15,19 +15,19 @@ from typing import Any, Self
 from tests.support.nodes.single_node import free_address
 from twinledger.client import Identity, Ledger, Profile, connect
 from twinledger.consensus import NodeId
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.members import Admin, Member
-from twinledger.consortium.witnesses import Certificate
-from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
-from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.transaction import Signer
-from twinledger.node.configuration import load
-from twinledger.node.running import RunningNode
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.members import Admin, Member
+from twinledger.core.consortium.witnesses import Certificate
+from twinledger.core.ledger.heads.checkpoint import Checkpoint
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.names import IdentityName, MemberName
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.ledger.transaction import Signer
+from twinledger.server.configuration import load
+from twinledger.server.running import RunningNode
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.system.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 
 HONEST = ("a", "b", "c")
 HOSTILE = "h"

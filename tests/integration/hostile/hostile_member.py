@@ -25,13 +25,13 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
-from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.heads.evidence import SignedHead
-from twinledger.ledger.keys import MessageSigner
-from twinledger.node.certifying.heads import encode_head
-from twinledger.node.peers.consensus_wire import encode
-from twinledger.node.peers.vote_signatures import sign_with
+from twinledger.core.ledger.heads.checkpoint import Checkpoint
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.heads.evidence import SignedHead
+from twinledger.core.ledger.keys import MessageSigner
+from twinledger.server.certifying.heads import encode_head
+from twinledger.server.peers.consensus_wire import encode
+from twinledger.server.peers.vote_signatures import sign_with
 from twinledger.v1.peer_service_pb2 import (
     ConsensusBatch,
     CosignatureBatch,

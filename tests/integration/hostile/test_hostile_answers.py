@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 from tests.integration.hostile.consortium import HONEST, HOSTILE, Consortium, Honest, node_id_of
-from twinledger.node.listening.ports import Tls, listen
+from twinledger.server.listening.ports import Tls, listen
 from twinledger.v1.peer_service_pb2 import ExchangeResponse, PeerHello
 
 GARBAGE: Final = b"\xff" * 100

@@ -15,8 +15,8 @@ from tests.integration.hostile.consortium import HONEST, HOSTILE, Consortium, Ho
 from tests.integration.hostile.hostile_member import Block, HostileMember
 from twinledger.client import operations as op
 from twinledger.consensus import Configuration, Entry, EntryKind, NodeId
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.transaction import Signer, assemble, sign
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.transaction import Signer, assemble, sign
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 OTHER_CHAIN = sha256(b"another chain").digest()

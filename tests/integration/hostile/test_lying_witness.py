@@ -16,11 +16,11 @@ from tests.support.cli.user import User
 from twinledger.client import Identity, Ledger, ListedEvidence, Rejected, proofs
 from twinledger.client import operations as op
 from twinledger.client.operations import submit_evidence, update_node
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code
-from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.key_proof import prove_key
-from twinledger.ledger.keys import SigningKey
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.heads.checkpoint import Checkpoint
+from twinledger.core.ledger.key_proof import prove_key
+from twinledger.core.ledger.keys import SigningKey
 
 HONEST_WITNESSES = ["a/a-1", "b/b-1", "c/c-1"]
 

@@ -11,9 +11,9 @@ from tests.support.nodes.devnets import running_devnet
 from twinledger.client import Ledger, LedgerError, connect
 from twinledger.client import operations as op
 from twinledger.client.operations import propose, vote
-from twinledger.consortium.governance.changes import RemoveMember
+from twinledger.core.consortium.governance.changes import RemoveMember
+from twinledger.core.ledger.names import MemberName
 from twinledger.devnet.control import Devnet
-from twinledger.ledger.names import MemberName
 
 STUBBORN = (str(Path(__file__).parents[1] / "stubborn_leader_node.py"),)
 

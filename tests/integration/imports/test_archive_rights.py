@@ -11,7 +11,7 @@ from tests.support.ledger.refusals import refused
 from tests.support.twins.dtdl import interface, prop
 from twinledger.client import Code, Effect, LedgerError, Permission, SyncLedger, Timestamp
 from twinledger.client import operations as op
-from twinledger.ledger.content.header import CHUNK_BYTES
+from twinledger.core.ledger.content.header import CHUNK_BYTES
 from twinledger.testing import TestLedger
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*keeps member.miller from reading")

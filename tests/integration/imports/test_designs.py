@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.exchange.designs import guid, ifc_text
+from tests.support.bulk.designs import guid, ifc_text
+from twinledger.bulk.importing import delivery
 from twinledger.client import Code, LedgerError, Permission, connect_sync, operations
-from twinledger.client.importing import delivery
 
 
 @pytest.fixture

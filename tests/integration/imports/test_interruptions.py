@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from twinledger.bulk.importing.journal import Journal
 from twinledger.client import Timestamp, connect, operations
-from twinledger.client.importing.journal import Journal
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
 
 START_US = 19_000 * 24 * HOUR_US
 KILLED = pytest.param(signal.SIGKILL, marks=pytest.mark.full)

@@ -8,7 +8,7 @@ from tests.support.cli.commands import invoke
 from twinledger import testing
 from twinledger.client import LedgerError, Role
 from twinledger.client import operations as op
-from twinledger.node.services import private_names
+from twinledger.server.services import private_names
 
 _NOT_ASKED_FOR = r"does not exist.*may be mistyped.*--create-missing"
 _TIME = "2025-03-01T08:00:00Z"

@@ -9,7 +9,7 @@ from tests.support.cli.commands import invoke
 from tests.support.nodes.devnets import running_devnet
 from tests.support.twins.dtdl import content, interface, prop
 from twinledger.client import LedgerWarning, Timestamp, allow_implausible, connect_sync
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
 
 START_US = 20_000 * 24 * HOUR_US
 PUMP, MOTOR = "dtmi:utility:Pump;1", "dtmi:utility:Motor;1"

@@ -9,11 +9,11 @@ import pandas as pd
 import pytest
 
 from tests.support.twins.dtdl import UNITS, content, interface
+from twinledger.bulk.importing.delivery import Delivery
+from twinledger.bulk.importing.samples import recorded_hours
+from twinledger.bulk.tables.headings.header import EXPORTED_COLUMNS
 from twinledger.client import Code, LedgerError, LedgerWarning, Timestamp, to_frame
-from twinledger.client.importing.delivery import Delivery
-from twinledger.client.importing.samples import recorded_hours
-from twinledger.exchange.tables.headings.header import EXPORTED_COLUMNS
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
 
 START_US = 20_000 * 24 * HOUR_US
 

@@ -14,8 +14,8 @@ import xlsxwriter
 from tests.support.ledger.refusals import refused
 from twinledger.client import LedgerWarning
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.escapes import path_name
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.escapes import path_name
 
 
 def log(*rows, header="time,Temp", first=0):

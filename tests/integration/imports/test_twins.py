@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from tests.support.twins.dtdl import content, interface, prop
+from twinledger.bulk import sources
+from twinledger.bulk.importing import lookups
+from twinledger.bulk.records import Position, TwinEntry
 from twinledger.client import Code, LedgerError, connect_sync, operations, to_frame
-from twinledger.client.importing import lookups
 from twinledger.client.reading import twin_requests
-from twinledger.exchange import sources
-from twinledger.exchange.records import Position, TwinEntry
 
 REGISTER = {"id": "Tag", "relate": "locatedIn=Room"}
 

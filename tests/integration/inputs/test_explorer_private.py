@@ -11,18 +11,18 @@ import requests
 from tests.integration.inputs.forms import Page, _is_answer, _is_field, opened
 from tests.support.mirror.rig import Rig, rig_in
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.segments.files import pack
+from twinledger.core.segments.leaves import Leaf
+from twinledger.core.twins.private.collections import collection_id
+from twinledger.core.twins.private.keys import KeyParts
 from twinledger.mirror.following.private_samples import PrivateSamples
 from twinledger.portal import explorer
 from twinledger.portal.aas.routes import router
 from twinledger.portal.explorer import visit
 from twinledger.portal.explorer.editing.import_options import choices_of
 from twinledger.portal.web import server
-from twinledger.segments.files import pack
-from twinledger.segments.leaves import Leaf
-from twinledger.twins.private.collections import collection_id
-from twinledger.twins.private.keys import KeyParts
+from twinledger.system.rpc import cancel_and_wait
 
 DAY = time.time_ns() // 1_000 // DAY_US - 2
 T0 = DAY * DAY_US

@@ -31,8 +31,8 @@ from tests.support.mirror.signing import PASSWORD, SigningMirror
 from tests.support.servers.mosquitto import Device, Mosquitto
 from twinledger.client import Code, LedgerError, SyncLedger, Timestamp
 from twinledger.connectors import read_rejections, read_status
-from twinledger.connectors.mqtt import settings
 from twinledger.devnet.layout import profile_path
+from twinledger.plugins.mqtt import settings
 
 Rows = Mapping[str, Row]
 Refusals = dict[str, Code | None]

@@ -17,15 +17,15 @@ import pytest
 from twinledger.client import Identity, Ledger, ModelHash, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.warning import LedgerWarning
+from twinledger.client.rule_text import parse_rule
 from twinledger.client.sending import guards
-from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.core.consortium.governance.changes import ChangeRules
+from twinledger.core.ledger.canonical import INT_MAX, Timestamp
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.canonical import INT_MAX, Timestamp
-from twinledger.ledger.roles import Role
 from twinledger.portal.web import logins
 from twinledger.portal.web.settings import LOGINS_FILE
-from twinledger.rule_text import parse_rule
-from twinledger.twins.access_rules import Permission
 
 HOUR_US = 3_600_000_000
 PASSWORD = "correct horse battery"

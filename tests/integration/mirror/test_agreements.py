@@ -23,11 +23,11 @@ from tests.support.mirror.mirror_run import MirrorRun
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeRules
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.roles import Role
-from twinledger.rule_text import parse_rule
-from twinledger.twins.access_rules import Permission
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.consortium.governance.changes import ChangeRules
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 
 # The SDK warns the seller of the rules that its sales would end.
 pytestmark = [

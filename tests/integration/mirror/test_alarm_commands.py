@@ -11,7 +11,7 @@ from tests.support.nodes.previewing import Site
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Effect, Identity, LedgerWarning, Permission, Role, alarms
 from twinledger.client import operations as op
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
 
 
 @pytest.fixture(scope="module")

@@ -21,7 +21,7 @@ SETTINGS = f'snapshot_every = 100\nkeep_blocks = 1\narchive = "{ADMIN.identity}"
 def test_pruning_waits_for_a_confirmation_and_the_status_says_so(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("twinledger.storage.snapshots.format.TRAILING", 10)
+    monkeypatch.setattr("twinledger.server.storage.snapshots.format.TRAILING", 10)
     member = member_with_keys(tmp_path / "utility", "utility")
     made = Chain.create(tmp_path / "made", members=[member], lifetime_us=20 * BLOCK_US)
     made.grow(120)

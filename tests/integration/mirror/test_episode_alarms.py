@@ -16,9 +16,9 @@ from tests.support.mirror.browser import launched, visit
 from tests.support.mirror.mirror_run import MirrorRun
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect_sync
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US
 from twinledger.portal.explorer.acting.wording import effects_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")

@@ -13,9 +13,9 @@ from tests.support.execution.ruling import adopted
 from tests.support.mirror.followed import Followed, node_in, write
 from twinledger.cli.twins import proving
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.rule_text import parse_rule
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.catalogue.steps import Step
 
 
 @pytest.fixture(scope="module")

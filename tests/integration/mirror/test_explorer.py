@@ -32,8 +32,8 @@ from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.portal.explorer import words
 
 PAGES = {

@@ -23,7 +23,7 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.twins.build import model
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
-from twinledger.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US
 
 pytestmark = [
     pytest.mark.full,

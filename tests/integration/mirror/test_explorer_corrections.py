@@ -18,7 +18,7 @@ from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import Timestamp, connect_sync
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 
 pytestmark = [
     pytest.mark.full,

@@ -14,7 +14,7 @@ import openpyxl
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.support.exchange.designs import guid, ifc_text
+from tests.support.bulk.designs import guid, ifc_text
 from tests.support.mirror.accessibility import axe  # noqa: F401 - fixture
 from tests.support.mirror.browser import (  # noqa: F401 - fixtures
     LAPTOP,

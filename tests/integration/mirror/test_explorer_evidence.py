@@ -13,8 +13,8 @@ from tests.support.mirror.acting import aside, companies, dialog, log_in, press,
 from tests.support.mirror.browser import PHONE, chromium, scrolls_sideways, tab  # noqa: F401
 from tests.support.mirror.signing import SigningMirror
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.proofs.verify import verify
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.proofs.verify import verify
 
 pytestmark = pytest.mark.full
 

@@ -20,10 +20,10 @@ import pytest
 
 from tests.support.cli.user import WITHIN_S, User
 from tests.support.mirror.screenshot import photograph
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.devnet.control import running_devnets, take_down
 from twinledger.devnet.creation import create
 from twinledger.devnet.mirror import MirrorProcess
-from twinledger.ledger.catalogue.steps import Step
 
 _ADDRESS = re.compile(r"The explorer shows this story at (\S+)")
 

@@ -23,10 +23,8 @@ from tests.support.nodes.single_node import SingleNode, free_address
 from tests.support.servers.postgres import Postgres
 from twinledger.client import Code, Identity, LedgerError, Profile, Role, connect_sync, proofs
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.files import platform
-from twinledger.ledger.heads.checkpoint import head_of
-from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.core.ledger.heads.checkpoint import head_of
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US
 from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.roots import open_scratch
 from twinledger.mirror.database.versions import checkpoints, upkeep
@@ -40,6 +38,8 @@ from twinledger.mirror.following.progress import Phase
 from twinledger.mirror.following.storing import Store
 from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.system.files import platform
+from twinledger.system.rpc import cancel_and_wait
 from twinledger.v1.mirror_service_pb2 import StreamCertifiedBlocksResponse
 
 

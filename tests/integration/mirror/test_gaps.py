@@ -7,9 +7,9 @@ from tests.support.cli.commands import answer
 from tests.support.cli.user import User
 from tests.support.mirror.followed import Followed, create, node_in
 from tests.support.mirror.story import execute
-from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.mirror.following.progress import PastReport
 from twinledger.mirror.past.replay.filling import GapFiller
+from twinledger.system.rpc import cancel_and_wait
 
 
 async def start_filling(mirror: Followed) -> "asyncio.Task[object]":

@@ -12,9 +12,9 @@ from tests.support.mirror.followed import Followed, node_in, write
 from tests.support.servers.postgres import DATABASES, empty_database
 from twinledger.client import Identity, Role
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.metrics import growth
 from twinledger.mirror.following.measuring import growth_log, keep_measuring
+from twinledger.system.metrics import growth
+from twinledger.system.rpc import cancel_and_wait
 
 
 async def start_measuring(mirror: Followed) -> "asyncio.Task[object]":

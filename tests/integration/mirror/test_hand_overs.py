@@ -38,8 +38,8 @@ from tests.support.mirror.browser import (  # noqa: F401 - a fixture
 from tests.support.mirror.signing import PASSWORD, SigningMirror
 from twinledger.client import Identity, Permission, Role, connect_sync
 from twinledger.client import operations as op
-from twinledger.rule_text import parse_rule
-from twinledger.twins.access_rules import Effect
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.twins.access_rules import Effect
 
 MARKUP = "<img src=x onerror=hit()>"
 COLD = (

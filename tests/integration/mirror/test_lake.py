@@ -12,7 +12,7 @@ from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import connect
 from twinledger.client import operations as op
-from twinledger.files.platform import now_us
+from twinledger.system.files.platform import now_us
 
 
 def record(layout, *series):

@@ -13,10 +13,10 @@ from tests.support.mirror.acting import as_admin, companies, write
 from tests.support.proofs.files import ProofFile
 from twinledger.client import Code, Ledger, LedgerError, Permission
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.portal.web import logins
-from twinledger.rule_text import parse_rule
 
 pytestmark = [pytest.mark.full, pytest.mark.filterwarnings("ignore")]
 

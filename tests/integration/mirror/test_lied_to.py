@@ -17,8 +17,8 @@ from tests.support.mirror.followed import Followed, create, node_in
 from tests.support.nodes.lying_node import LyingNode, honest, nothing
 from tests.support.nodes.rpcs import CLIENT_FILES, methods_of
 from twinledger.client import Code, Profile
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.versions.states import PastState
 from twinledger.mirror.following import intake

@@ -25,14 +25,14 @@ from tests.support.nodes.joining import eventually, folder_for, member_with_keys
 from twinledger.cli.mirror import jobs
 from twinledger.client import Identity, Profile, Proof, Question, connect_sync, proofs
 from twinledger.client import operations as op
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.ledger.roles import Role
+from twinledger.core.proofs.verify import verify
+from twinledger.core.proofs.wording.phrases import time_text
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.roles import Role
 from twinledger.mirror.past.advice import StillReplaying
 from twinledger.mirror.past.questions import PermittedProver
-from twinledger.proofs.verify import verify
-from twinledger.proofs.wording.phrases import time_text
 
 KEPT_HEIGHTS = 2
 
@@ -271,7 +271,7 @@ def ask_both(old: MirrorRun, late: MirrorRun, transaction_id: str, out: Path) ->
 def test_a_member_that_joined_by_a_snapshot_names_who_can_prove_what_all_nodes_have_pruned(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr("twinledger.storage.snapshots.format.TRAILING", 10)
+    monkeypatch.setattr("twinledger.server.storage.snapshots.format.TRAILING", 10)
     names = ("utility", "maker", "late")
     members = [member_with_keys(tmp_path / name, name) for name in names]
     chain = Chain.create(tmp_path / "made", members=members, lifetime_us=20 * BLOCK_US)

@@ -23,9 +23,9 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.single_node import free_address
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
+from twinledger.core.proofs.verify import verify
 from twinledger.mirror.following.status_file import read_running
 from twinledger.portal.public import settings
-from twinledger.proofs.verify import verify
 
 
 def problem_in(folder: Path) -> str:

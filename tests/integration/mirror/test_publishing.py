@@ -20,8 +20,8 @@ from tests.support.nodes.previewing import Site, interface
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, Role
 from twinledger.client import operations as op
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.devnet.creation import free_ports
-from twinledger.ledger.catalogue.steps import Step
 from twinledger.portal.public import settings
 from twinledger.portal.public.settings import PartRelationship, PublicSettings
 

@@ -19,7 +19,7 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.single_node import free_address
 from twinledger.client import Profile
 from twinledger.client import operations as op
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
 
 
 def test_a_running_mirror_reports_its_address_its_height_and_its_node(served: MirrorRun):

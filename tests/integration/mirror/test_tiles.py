@@ -19,8 +19,8 @@ from twinledger.cli.root import root
 from twinledger.client import Identity, Role
 from twinledger.client import operations as op
 from twinledger.client.connection.read_tokens import bearer_token
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.read_token import MIRROR_METHOD, TILES_METHOD
 
 
 def get(
@@ -110,6 +110,6 @@ def test_answers_are_named_and_say_how_long_they_hold(served: MirrorRun) -> None
 
 def test_a_node_loads_no_http_server() -> None:
     """Runs in a separate process, because this one has already loaded one."""
-    code = "import sys, twinledger.node.main; print(any(m in sys.modules for m in sys.argv[1:]))"
+    code = "import sys, twinledger.server.main; print(any(m in sys.modules for m in sys.argv[1:]))"
     words = [sys.executable, "-c", code, "uvicorn", "starlette"]
     assert subprocess.run(words, capture_output=True, check=True).stdout.strip() == b"False"

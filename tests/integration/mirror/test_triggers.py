@@ -21,13 +21,13 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, connect
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.roles import Role
 from twinledger.devnet.upgrading import vote_for_newest
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import SECOND_US
-from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.triggers.sending import Triggers
+from twinledger.system.rpc import cancel_and_wait
 
 COSTLY = "edition 2 when has(a) && has(b) && has(c) && has(d) && now > timestamp(0) then raise hit"
 """Reading four values of 250,000 characters is more work than a transaction may cause."""

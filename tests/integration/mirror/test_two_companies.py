@@ -41,7 +41,11 @@ from tests.support.mirror.signing import SigningMirror
 from tests.support.twins.build import model
 from twinledger.client import Permission, Role, proofs
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules, GrantNamespaces
+from twinledger.core.consortium.governance.changes import (
+    ChangeProtocol,
+    ChangeRules,
+    GrantNamespaces,
+)
 
 pytestmark = [
     pytest.mark.full,

@@ -11,8 +11,8 @@ import pytest
 from tests.support.cli.user import User, commands_in, until
 from twinledger.client import Ledger, Operation, OutcomeUnknown, Proof
 from twinledger.client.content.contents import Contents
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
 
 CREATE = '{"operation": "create", "twin": "%s"}'
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from tests.support.cli.user import User, printed, until
 from tests.support.nodes.single_node import free_address
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.maintenance.content_backup import back_up_content
-from twinledger.node.configuration import load
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.server.configuration import load
+from twinledger.server.maintenance.content_backup import back_up_content
 
 UP = "the node is up"
 

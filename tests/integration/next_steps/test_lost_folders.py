@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.cli.user import User, commands_in, step_of, until
 from tests.support.nodes.single_node import SingleNode, free_address
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
 
 Start = Callable[..., Path]
 VICTIM, SUCCESSOR = "sensors-1", "sensors-2"

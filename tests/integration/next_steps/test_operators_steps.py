@@ -12,10 +12,10 @@ from tests.support.cli.user import User, printed, until
 from tests.support.nodes.single_node import free_address
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import NodeStatus, OperatedNode
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.maintenance.node_status import ask_status
-from twinledger.node.monitoring.leader_watch import ClockAlarm
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.server.maintenance.node_status import ask_status
+from twinledger.server.monitoring.leader_watch import ClockAlarm
 
 Start = Callable[[int], Path]
 UP = "the node is up"

@@ -8,9 +8,9 @@ import pytest
 
 from tests.support.cli.user import User, printed, until
 from tests.support.nodes.devnets import start_older_nodes
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
-from twinledger.ledger.catalogue.steps import Step
 
 DEVNET = "it's a net"
 ADD_DELEGATE = ("identity", "add", "maintenance/dana", "--role", "delegate")

@@ -11,12 +11,12 @@ import pytest
 from tests.support.cli.user import User, until
 from tests.support.ledger.refusals import refused
 from twinledger.client import LedgerWarning, connect_sync, operations
-from twinledger.consortium.governance.changes import RemoveMember
+from twinledger.core.consortium.governance.changes import RemoveMember
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.names import MemberName
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code
-from twinledger.ledger.names import MemberName
-from twinledger.maintenance import live_backup
+from twinledger.server.maintenance import live_backup
 
 Start = Callable[[int], Path]
 

@@ -34,9 +34,9 @@ from twinledger.client import (
 )
 from twinledger.client.correcting.recounting import Recounting
 from twinledger.client.reading.series.recorded_samples import read_samples
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US, Limits
 from twinledger.devnet.upgrading import vote_for_newest
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, Limits
-from twinledger.node.services.updates import Updates
+from twinledger.server.services.updates import Updates
 
 NEW_YEAR = 1_767_225_600_000_000
 """2026-01-01T00:00Z."""

@@ -11,8 +11,8 @@ import pytest
 from tests.support.nodes.accounts import POLL_S, WITHIN_S, one_leader
 from tests.support.nodes.devnets import new_devnet
 from twinledger.client import Identity, Ledger, Role, Samples, connect
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.devnet.control import Devnet
-from twinledger.ledger.limits import HOUR_US
 
 EIGHT_US = 1_700_035_200_000_000
 

@@ -30,9 +30,9 @@ from twinledger.client import (
     connect_sync,
     operations,
 )
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import TwinId
-from twinledger.node.services.updates import Updates
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.server.services.updates import Updates
 
 EIGHT_US = 1_700_035_200_000_000
 FLOW = Samples([EIGHT_US + n * HOUR_US // 2 for n in (0, 1, 2, 3, 1, 2)], [1.5, 2, 3, 4, 5, 6.25])

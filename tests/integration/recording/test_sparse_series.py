@@ -9,13 +9,13 @@ from tests.support.client.looped import looped
 from tests.support.ledger.refusals import refused
 from tests.support.nodes.lying_node import METHODS, LyingNode, trusting
 from tests.support.nodes.single_node import SingleNode
+from twinledger.bulk.exporting import sample_windows
 from twinledger.client import Code, Identity, Timestamp, connect
-from twinledger.client.exporting import sample_windows
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.series.filled_hours import filled_hours
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.series.range_totals import covering_keys
 from twinledger.devnet.upgrading import vote_for_newest
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.twins.series.range_totals import covering_keys
 from twinledger.v1.ledger_service_pb2 import ProveRequest
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.releases.programs import ROOT, SOURCES
-from twinledger.exchange.archive.reading import read_archive
-from twinledger.exchange.records import Loss, RelationshipEntry, TwinEntry
-from twinledger.ledger.canonical import Timestamp
+from twinledger.bulk.archive.reading import read_archive
+from twinledger.bulk.records import Loss, RelationshipEntry, TwinEntry
+from twinledger.core.ledger.canonical import Timestamp
 
 COMMIT = "683107f"
 UP = """

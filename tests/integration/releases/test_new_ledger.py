@@ -80,7 +80,7 @@ def test_a_released_client_does_all_that_it_can_and_its_page_verifies_the_proofs
         site.old.run(line)
     chain_id = Layout.load(site.folder / "D").chain_id
     files = [ProofFile(it.name, it.read_bytes(), chain_id) for it in site.folder.glob("*.proof")]
-    url = (site.sources / "node/twinledger/proofs/static/verifier.html").as_uri()
+    url = (site.sources / "node/twinledger/core/proofs/static/verifier.html").as_uri()
     with launched() as browser, watched(browser.new_page(offline=True)) as page:
         assert [*map(HtmlVerifier(page, url).check, files)] == ["PROVEN"] * 8
 

@@ -17,9 +17,9 @@ from tests.support.nodes.accounts import same_head
 from tests.support.releases.programs import OF_1_0_0, ROOT, Program, program
 from tests.support.releases.rolling import go_on, upgrade_node
 from twinledger.client import connect_sync, operations
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.devnet.control import Devnet, take_down
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.catalogue.steps import Step
 
 pytestmark = [OF_1_0_0, pytest.mark.full, pytest.mark.timeout(1800)]
 

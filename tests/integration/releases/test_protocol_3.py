@@ -12,7 +12,7 @@ from tests.support.releases.programs import ROOT, Program, program
 from twinledger.client import Permission, Role, proofs
 from twinledger.client import operations as op
 from twinledger.client.connection.warning import redirected
-from twinledger.consortium.governance.changes import (
+from twinledger.core.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     ReleaseSignOffs,
@@ -147,7 +147,7 @@ def test_a_released_node_refuses_the_data_folder(site: Site):
     file = next(site.net._folder.rglob("folder"))
     site.old.execute(f"""
 import pathlib, pytest
-from twinledger.storage.folder.data_folder import decode_folder
+from twinledger.server.storage.folder.data_folder import decode_folder
 with pytest.raises(Exception, match="FORMAT_UNKNOWN.*protocol 3"):
     decode_folder(pathlib.Path({str(file)!r}).read_bytes())
 """)

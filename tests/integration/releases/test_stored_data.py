@@ -30,7 +30,7 @@ from twinledger.devnet.control import take_down
 from twinledger.devnet.layout import Layout
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
-from twinledger.storage.folder.migrations import FORMAT
+from twinledger.server.storage.folder.migrations import FORMAT
 
 # The first test to run includes the minutes in which the release writes everything.
 pytestmark = pytest.mark.timeout(1200)

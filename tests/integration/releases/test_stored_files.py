@@ -30,7 +30,7 @@ pytestmark = [
 CRASHED_IMPORT = """
 import asyncio
 from twinledger.client import Identity, connect_sync, operations
-from twinledger.client.importing.journal import Journal
+from twinledger.bulk.importing.journal import Journal
 admin = Identity.load("D/keys/utility.admin.key")
 with connect_sync(profile="D/profile.toml", identity=admin) as ledger:
     signed = ledger.sign(operations.record("logged", {"flow": [(1_773_388_500_000_000, 4.75)]}))

@@ -13,8 +13,8 @@ from twinledger.client import operations as ops
 from twinledger.client.plans.consequences import survey
 from twinledger.client.plans.consequences.lookout import Lookout
 from twinledger.client.plans.planner import Planner
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.canonical import Timestamp
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.canonical import Timestamp
 from twinledger.testing import TestLedger
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")

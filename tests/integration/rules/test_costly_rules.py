@@ -8,7 +8,7 @@ from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, connect_sync
 from twinledger.client import operations as op
-from twinledger.ledger.limits import Limits
+from twinledger.core.ledger.limits import Limits
 
 FLOOD = 100
 

@@ -21,8 +21,8 @@ from twinledger.client import (
     connect,
     connect_sync,
 )
+from twinledger.core.twins.rules.printing import print_rule
 from twinledger.devnet.upgrading import vote_for_newest
-from twinledger.twins.rules.printing import print_rule
 
 PUMP, PIPE = "dtmi:utility:Pump;1", "dtmi:utility:Pipe;1"
 FEEDS = {"@type": "Relationship", "name": "feeds", "target": PIPE, "maxMultiplicity": 1}

@@ -10,9 +10,9 @@ from tests.support.nodes.previewing import Site
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import RecordingError, Samples, SyncLedger
 from twinledger.connectors import Reading, read_rejections
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import HOUR_US, SECOND_US
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.twins.series.corrections import SampleChange
 
 BEGIN_US = 1_700_000_000_000_000 // HOUR_US * HOUR_US
 RULES = (

@@ -72,7 +72,7 @@ def test_a_period_is_withdrawn_up_to_the_latest_sample(site):
 
 
 def test_an_import_raises_a_counter_over_several_calls(site, tmp_path, monkeypatch):
-    monkeypatch.setattr("twinledger.client.importing.corrections._HOURS_PER_CALL", 2)
+    monkeypatch.setattr("twinledger.bulk.importing.corrections._HOURS_PER_CALL", 2)
     readings = {minute: minute for minute in range(0, 3 * 60, 30)}
     ledger, name = meter(site, readings)
     rows = [f"{at(minute).isoformat()},{minute + 9_000}\n" for minute in readings]

@@ -26,8 +26,8 @@ from twinledger.client import (
 from twinledger.client import operations as op
 from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.plans.rehearsing.casting import Cast
-from twinledger.ledger.json_form import to_json
-from twinledger.rule_text.parser import parse_rule
+from twinledger.client.rule_text.parser import parse_rule
+from twinledger.core.ledger.json_form import to_json
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

@@ -13,8 +13,8 @@ from tests.support.nodes.previewing import Site
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import LedgerWarning, Samples, SyncLedger
 from twinledger.connectors import Reading
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

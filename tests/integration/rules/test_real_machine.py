@@ -16,9 +16,9 @@ from tests.support.execution.ruling import MODEL, adopt
 from tests.support.readings import READINGS
 from twinledger.client import Samples, connect_sync, operations
 from twinledger.client.delivery.loads import operations_of, pack
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.twins.effects import EffectRecord
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.twins.effects import EffectRecord
 
 PLANNED_SHUTDOWN = datetime(2013, 12, 16, 15, 40, tzinfo=UTC)
 BEFORE_THE_FAILURE = datetime(2014, 2, 8, 4, 15, tzinfo=UTC)

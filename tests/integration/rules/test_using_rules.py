@@ -25,8 +25,8 @@ from twinledger.client import (
     connect_sync,
 )
 from twinledger.client.connection.warning import LedgerWarning
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.node.services import consortium_service
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.server.services import consortium_service
 
 START_US = 1_577_865_600_000_000
 

@@ -5,15 +5,15 @@ from itertools import count
 from tests.support.cli.user import until
 from twinledger.client import operations
 from twinledger.client.ledger import transport_of
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.segments.files import SEAL, pack
-from twinledger.segments.leaves import Leaf
-from twinledger.segments.merging import seal_leaves
-from twinledger.storage.content.segment_files import Copy, DayId
-from twinledger.twins.private.bindings import find_private_twin
-from twinledger.twins.private.collections import collection_id
-from twinledger.twins.private.days import find_day
-from twinledger.twins.private.keys import KeyParts
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.segments.files import SEAL, pack
+from twinledger.core.segments.leaves import Leaf
+from twinledger.core.segments.merging import seal_leaves
+from twinledger.core.twins.private.bindings import find_private_twin
+from twinledger.core.twins.private.collections import collection_id
+from twinledger.core.twins.private.days import find_day
+from twinledger.core.twins.private.keys import KeyParts
+from twinledger.server.storage.content.segment_files import Copy, DayId
 
 READERS = ("member:clinic", "member:insurer")
 _retentions = count(1_000)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from twinledger.client import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 
 UNWARNED = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 """Times repeat, and answers have gaps, on purpose."""

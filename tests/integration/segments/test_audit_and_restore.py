@@ -10,10 +10,10 @@ import pytest
 
 from tests.integration.segments.holding import Ward
 from twinledger.client import Code, LedgerError, operations
-from twinledger.maintenance.auditing.segments import SegmentAudit
-from twinledger.node.ordering.reads import ReadHeights
-from twinledger.storage.content.copying import Folders, back_up
-from twinledger.storage.content.segment_store import SegmentStore
+from twinledger.server.maintenance.auditing.segments import SegmentAudit
+from twinledger.server.ordering.reads import ReadHeights
+from twinledger.server.storage.content.copying import Folders, back_up
+from twinledger.server.storage.content.segment_store import SegmentStore
 from twinledger.testing import TestLedger
 
 

@@ -8,8 +8,8 @@ import pytest
 from tests.integration.segments.holding import Ward
 from tests.integration.segments.plain_list import UNWARNED
 from twinledger.client import Code, LedgerError, Permission, Role, operations
-from twinledger.ledger.limits import DAY_US
-from twinledger.segments import files
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.segments import files
 from twinledger.testing import TestLedger
 from twinledger.v1 import segment_service_pb2 as pb
 

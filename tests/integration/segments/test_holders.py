@@ -12,18 +12,18 @@ from tests.support.cli.user import User, until
 from twinledger.client import HolderState, Role, operations, proofs
 from twinledger.client.connection.warning import redirected
 from twinledger.client.private_series import transport
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
-from twinledger.node.clock import Clock
-from twinledger.node.segments import entries as entries_module
-from twinledger.node.segments.lone_clock import LoneClock
-from twinledger.node.segments.mirrors import Mirrors, MirrorWord
-from twinledger.proofs.erasures import decode_erasure, encode_erasure, verify_erasure
-from twinledger.segments.files import SegmentFile, pack
-from twinledger.segments.leaves import Omission
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.proofs.erasures import decode_erasure, encode_erasure, verify_erasure
+from twinledger.core.segments.files import SegmentFile, pack
+from twinledger.core.segments.leaves import Omission
+from twinledger.core.twins.private.keys import split_key
+from twinledger.server.clock import Clock
+from twinledger.server.segments import entries as entries_module
+from twinledger.server.segments.lone_clock import LoneClock
+from twinledger.server.segments.mirrors import Mirrors, MirrorWord
 from twinledger.testing import TestLedger
-from twinledger.twins.private.keys import split_key
 from twinledger.v1.content_pb2 import HolderStatement
 
 
@@ -152,7 +152,7 @@ def test_no_block_is_pruned_while_its_entries_cannot_be_stored(ward):
 
 
 def test_a_seal_that_is_slow_to_erase_from_travels_in_short_chunks(ward, monkeypatch):
-    monkeypatch.setattr("twinledger.node.segments.copies._GATHERING_S", 0)
+    monkeypatch.setattr("twinledger.server.segments.copies._GATHERING_S", 0)
     ward.write(10)
     unshare(ward)
     ward.seal(30, copies=1)
@@ -391,7 +391,7 @@ def test_of_the_files_that_a_recovery_cut_off_only_a_seal_of_lost_segments_stays
     assert ward.values("clinic") == [10, 11, 12, 50, 51, 52, 53, 54]
     recovery = SimpleNamespace(fork=SimpleNamespace(height=ward.client.linearize()))
     ward.client.submit(operations.bind_series(ward.twins[2], ["reused"], ["member:clinic"]))
-    monkeypatch.setattr("twinledger.node.segments.copies.load_recovery", lambda *_: recovery)
+    monkeypatch.setattr("twinledger.server.segments.copies.load_recovery", lambda *_: recovery)
     ward.review("clinic")
     assert ward.values("clinic") == [10, 11, 12, 50, 51, 52]
 

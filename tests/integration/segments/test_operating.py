@@ -28,7 +28,7 @@ from twinledger.client import Code, Identity, LedgerError, Profile, connect_sync
 from twinledger.devnet.layout import profile_path
 from twinledger.devnet.mirror import MirrorProcess
 from twinledger.devnet.process import NodeProcess, Process, start_detached
-from twinledger.node.configuration import load
+from twinledger.server.configuration import load
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900), UNWARNED]
 

@@ -13,6 +13,9 @@ import pytest
 
 from tests.integration.segments.holding import READERS, Ward
 from tests.support.cli.user import User, until
+from twinledger.bulk.archive.reading import read_archive
+from twinledger.bulk.records import EarlierModels, SampleRun
+from twinledger.bulk.tables.exported import read_exported
 from twinledger.client import (
     Code,
     Cursor,
@@ -28,19 +31,16 @@ from twinledger.client.delivery.private import corrections
 from twinledger.client.private_series.reading import late_segments
 from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.proofs import false_seal
-from twinledger.exchange.archive.reading import read_archive
-from twinledger.exchange.records import EarlierModels, SampleRun
-from twinledger.exchange.tables.exported import read_exported
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.node.segments.reading import excerpts, latest, pages
-from twinledger.node.segments.reading.source import ReadableFiles
-from twinledger.node.services import proving, segment_service
-from twinledger.proofs.bundle import decode_claim, encode_claim
-from twinledger.queries.updates import WHOLE_BLOCK
-from twinledger.segments.files import pack
-from twinledger.segments.leaves import Leaf
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs.bundle import decode_claim, encode_claim
+from twinledger.core.queries.updates import WHOLE_BLOCK
+from twinledger.core.segments.files import pack
+from twinledger.core.segments.leaves import Leaf
+from twinledger.core.twins.series.totals import hour_text
+from twinledger.server.segments.reading import excerpts, latest, pages
+from twinledger.server.segments.reading.source import ReadableFiles
+from twinledger.server.services import proving, segment_service
 from twinledger.testing import TestLedger
-from twinledger.twins.series.totals import hour_text
 
 
 @pytest.fixture(scope="module")

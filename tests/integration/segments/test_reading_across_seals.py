@@ -9,14 +9,14 @@ from types import SimpleNamespace
 import pytest
 
 from tests.integration.segments.holding import Ward
+from twinledger.bulk.archive.reading import read_archive
+from twinledger.bulk.records import SampleRun
 from twinledger.client import Code, LedgerError, LedgerWarning, proofs
 from twinledger.client.correcting.private_hours import PrivateHours
 from twinledger.client.private_series.reading import pages
-from twinledger.exchange.archive.reading import read_archive
-from twinledger.exchange.records import SampleRun
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.proofs.fetching import from_node
-from twinledger.node.segments.reading.source import ReadableFiles
+from twinledger.server.segments.reading.source import ReadableFiles
 from twinledger.testing import TestLedger
 
 

@@ -21,8 +21,8 @@ from tests.support.reference.second_segments import read_leaves
 from tests.support.storage.disks import on_disk
 from twinledger.client import connect_sync
 from twinledger.mirror.lake.messages import SealRequest
-from twinledger.node.configuration import load
-from twinledger.storage.content.segment_files import Copy, DayId
+from twinledger.server.configuration import load
+from twinledger.server.storage.content.segment_files import Copy, DayId
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900), UNWARNED]
 

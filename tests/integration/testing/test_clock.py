@@ -23,8 +23,8 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.sending.sender import Sender
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.testing import TestLedger, triggers
 
 SLACK_US = MINUTE_US

@@ -14,8 +14,8 @@ import pytest
 from tests.support.cli.pages import PROGRAM, blocks_of
 from twinledger.client import Code, LedgerError, LedgerWarning, Role, operations
 from twinledger.client.connecting import TEST_LEDGERS
-from twinledger.consortium.governance.changes import RemoveMember
-from twinledger.ledger.names import MemberName
+from twinledger.core.consortium.governance.changes import RemoveMember
+from twinledger.core.ledger.names import MemberName
 from twinledger.testing import TestLedger
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "testing.md"

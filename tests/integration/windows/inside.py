@@ -16,10 +16,10 @@ import pytest
 
 from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.connectors.store import Store
-from twinledger.credentials.external import ssh_agent
-from twinledger.files import durable, platform
-from twinledger.inputs import dates
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.inputs import dates
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.system.credentials.external import ssh_agent
+from twinledger.system.files import durable, platform
 
 
 def test_the_installed_program_starts() -> None:
@@ -73,7 +73,7 @@ def test_the_files_of_a_folder_get_its_permissions_too(tmp_path) -> None:
 
 
 def test_the_input_of_a_service_is_not_taken_for_a_terminal() -> None:
-    source = "from twinledger.files.platform import *; prepare_streams(); exit(sys.stdin.isatty())"
+    source = "from twinledger.system.files.platform import *; prepare_streams(); exit(sys.stdin.isatty())"
     subprocess.run([sys.executable, "-c", source], stdin=subprocess.DEVNULL, check=True)
 
 

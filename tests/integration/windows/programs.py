@@ -10,8 +10,8 @@ import time
 from datetime import UTC, datetime, timedelta
 from itertools import count
 
+from twinledger.bulk.importing.journal import Journal
 from twinledger.client import Identity, connect, connect_sync
-from twinledger.client.importing.journal import Journal
 from twinledger.connectors import Kind, Outbox, Reading
 
 START = datetime(2020, 1, 1, tzinfo=UTC)

@@ -13,7 +13,7 @@ from tests.integration.windows import programs
 from tests.integration.windows.wine import ROOT, Windows, installed, windows_path
 from tests.support.nodes.devnets import running_devnet
 from tests.support.servers.mosquitto import Device, Mosquitto
-from twinledger.credentials.profile import Profile
+from twinledger.system.credentials.profile import Profile
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
@@ -64,7 +64,10 @@ def line_of(process) -> bytes:
 
 
 def test_locks_files_and_streams_behave_as_on_linux(bare) -> None:
-    for file in (ROOT / "tests/unit/files/test_platform.py", Path(__file__).with_name("inside.py")):
+    for file in (
+        ROOT / "tests/unit/system/files/test_platform.py",
+        Path(__file__).with_name("inside.py"),
+    ):
         shutil.copy(file, bare.folder)
     bare.run("-m", "pytest", "--tb=short", "test_platform.py", "inside.py")
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.installations import without_settings
-from twinledger.files import platform
+from twinledger.system.files import platform
 
 ROOT = Path(__file__).resolve().parents[3]
 PYTHON = (ROOT / ".python-version").read_text().strip()

@@ -6,7 +6,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-from twinledger.credentials.channels import Credential
+from twinledger.system.credentials.channels import Credential
 
 SEQUENCE, INTEGER, BIT_STRING, OCTET_STRING = 0x30, 0x02, 0x03, 0x04
 VERSION, EXTENSIONS, EDI_PARTY_NAME = 0xA0, 0xA3, 0xA5

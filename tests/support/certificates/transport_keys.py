@@ -2,9 +2,9 @@
 
 import grpc
 
-from twinledger.credentials import certificates
-from twinledger.credentials.certificates import host_names, to_pem
-from twinledger.credentials.channels import Credential
+from twinledger.system.credentials import certificates
+from twinledger.system.credentials.certificates import host_names, to_pem
+from twinledger.system.credentials.channels import Credential
 
 
 def credential(node_id: str) -> Credential:

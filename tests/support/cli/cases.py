@@ -6,7 +6,7 @@ from tests.support.cli.running import Run
 from tests.support.client.fake_node import CHAIN_ID, FakeNode
 from tests.support.consortium.liars import evidence_against
 from twinledger.client import Operation
-from twinledger.ledger.transaction import operation_messages
+from twinledger.core.ledger.transaction import operation_messages
 from twinledger.v1 import transaction_pb2
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 

@@ -20,7 +20,7 @@ from typing import Final
 from click.testing import CliRunner, Result
 
 from twinledger.cli.root import root
-from twinledger.ledger.catalogue.steps import INLINE, PLACEHOLDER, PROGRAM, Step
+from twinledger.core.ledger.catalogue.steps import INLINE, PLACEHOLDER, PROGRAM, Step
 
 WITHIN_S: Final = 120.0
 _PROGRAM: Final = (sys.executable, "-m", "twinledger.cli")

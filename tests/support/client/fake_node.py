@@ -19,16 +19,16 @@ from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.client import Identity, connect
 from twinledger.consensus import NodeId
-from twinledger.consortium.members import Consortium, Member, Node
-from twinledger.credentials.certificates import to_pem
-from twinledger.credentials.channels import Credential
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
-from twinledger.ledger.names import MemberName
-from twinledger.ledger.receipt import Event, EventKind, Outcome, Receipt
-from twinledger.ledger.transaction import transaction_id
+from twinledger.core.consortium.members import Consortium, Member, Node
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.ledger.receipt import Event, EventKind, Outcome, Receipt
+from twinledger.core.ledger.transaction import transaction_id
+from twinledger.system.credentials.certificates import to_pem
+from twinledger.system.credentials.channels import Credential
 from twinledger.v1 import (
     access_pb2,
     block_pb2,

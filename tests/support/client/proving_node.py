@@ -8,12 +8,12 @@ from typing import Any
 
 from tests.support.client.fake_node import FakeLedger, FakeNode, Refusal, abort
 from tests.support.proofs.world import World
-from twinledger.credentials.channels import Credential
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.names import TwinId
-from twinledger.proofs.building.builder import Builder
-from twinledger.proofs.bundle import encode_claim
-from twinledger.proofs.claims import Claim
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.proofs.building.builder import Builder
+from twinledger.core.proofs.bundle import encode_claim
+from twinledger.core.proofs.claims import Claim
+from twinledger.system.credentials.channels import Credential
 from twinledger.v1 import ledger_service_pb2 as pb
 
 Lie = Callable[[pb.ProveRequest], pb.ProveResponse | None]

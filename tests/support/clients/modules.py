@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from tests.support.clients.toolchains import npm_package, run
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 
 ACCEPTED = "accepted"
 _PROGRAM = """

@@ -30,7 +30,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.sending.consent import consenting
-from twinledger.ledger import escapes
+from twinledger.core.ledger import escapes
 
 CYCLE: list[Any] = []
 CYCLE.append(CYCLE)

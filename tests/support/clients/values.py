@@ -10,7 +10,7 @@ import struct
 from dataclasses import dataclass
 from typing import Any
 
-from twinledger.ledger.canonical import Timestamp
+from twinledger.core.ledger.canonical import Timestamp
 
 
 @dataclass(frozen=True)

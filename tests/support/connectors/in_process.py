@@ -8,12 +8,12 @@ from contextlib import asynccontextmanager
 from tests.support.connectors.plant import SIGNER
 from tests.support.servers.mosquitto import DEADLINE_S, Broker, Device
 from twinledger.client import Code
-from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.connectors import Outbox, Problem, read_status
-from twinledger.connectors.mqtt import running
-from twinledger.connectors.mqtt.session import Message, Session
-from twinledger.connectors.mqtt.settings import Settings
 from twinledger.devnet.layout import Layout
+from twinledger.plugins.mqtt import running
+from twinledger.plugins.mqtt.session import Message, Session
+from twinledger.plugins.mqtt.settings import Settings
+from twinledger.system.rpc import cancel_and_wait
 
 BARE = '\n[[readings]]\ntopic = "plant/{machine}"\ntwin = "{machine}"\nseries = "bare"'
 

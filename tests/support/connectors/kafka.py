@@ -17,10 +17,10 @@ from confluent_kafka import Producer
 from tests.support.cli.commands import invoke
 from tests.support.cli.running import json_of
 from twinledger import testing
-from twinledger.connectors.kafka.clients import Cluster, Topic
-from twinledger.connectors.kafka.positions import decoded
-from twinledger.connectors.kafka.running import Connector
-from twinledger.connectors.kafka.settings import load
+from twinledger.plugins.kafka.clients import Cluster, Topic
+from twinledger.plugins.kafka.positions import decoded
+from twinledger.plugins.kafka.running import Connector
+from twinledger.plugins.kafka.settings import load
 
 GATEWAY = "clinic/gateway"
 PRIVATE = 'readers = ["member:insurer"]'

@@ -22,10 +22,10 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from tests.support.nodes.single_node import free_address
 from twinledger.cli.root import root
-from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.connectors import Problem, read_status
-from twinledger.connectors.opcua import running
-from twinledger.connectors.opcua.settings import load
+from twinledger.plugins.opcua import running
+from twinledger.plugins.opcua.settings import load
+from twinledger.system.rpc import cancel_and_wait
 
 GATEWAY = "clinic/gateway"
 OPEN = 'security = "none"'

@@ -7,13 +7,13 @@ from unittest.mock import patch
 from asyncua import ua
 
 from twinledger.connectors import Problems, Unusable
-from twinledger.connectors.opcua.backfill import History
-from twinledger.connectors.opcua.intake import Intake
-from twinledger.connectors.opcua.session import unavailable
-from twinledger.connectors.opcua.settings import VariableMapping
-from twinledger.connectors.opcua.values import change_of, datetime_of, microseconds_of
-from twinledger.connectors.opcua.variables import Variable
-from twinledger.files import platform
+from twinledger.plugins.opcua.backfill import History
+from twinledger.plugins.opcua.intake import Intake
+from twinledger.plugins.opcua.session import unavailable
+from twinledger.plugins.opcua.settings import VariableMapping
+from twinledger.plugins.opcua.values import change_of, datetime_of, microseconds_of
+from twinledger.plugins.opcua.variables import Variable
+from twinledger.system.files import platform
 
 START_US = 1_700_000_000 * 10**6
 OVERFLOW = 0x0480

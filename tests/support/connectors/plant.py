@@ -9,8 +9,8 @@ from typing import Self
 
 from tests.support.servers.mosquitto import DEADLINE_S, Broker
 from twinledger.connectors import Status, read_status
-from twinledger.connectors.mqtt.settings import BrokerSection
 from twinledger.devnet.layout import Layout, profile_path
+from twinledger.plugins.mqtt.settings import BrokerSection
 
 SIGNER = "utility/admin"
 

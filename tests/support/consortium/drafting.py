@@ -5,16 +5,16 @@ from collections.abc import Iterable, Sequence
 from tests.support.consortium.governed import World, join_with
 from tests.support.execution.chain import member, node, signer
 from twinledger.consensus import NodeId
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.members import Consortium, Member
-from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft
-from twinledger.consortium.recovery.statement import (
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.members import Consortium, Member
+from twinledger.core.consortium.recovery.file import Fork, RecoveryFile, draft
+from twinledger.core.consortium.recovery.statement import (
     RecoveryStatement,
     SignedStatement,
     StatedHead,
     build_statement,
 )
-from twinledger.ledger.names import MemberName
+from twinledger.core.ledger.names import MemberName
 
 CHAIN = b"c" * 32
 ROOT = b"r" * 32

@@ -7,34 +7,34 @@ from typing import Any, Self
 
 from tests.support.execution.chain import START_US, member, node, signer
 from twinledger.consensus import Configuration
-from twinledger.consortium.configuration import CONFIGURATION_KEY, agreed_nodes, with_votes
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
-from twinledger.consortium.governance.changes import AdmitMember, Change, RemoveMember
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.proposals import Proposal, find_proposal
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.identities import endorse_admin, find_identity
-from twinledger.consortium.members import CONSORTIUM_KEY, Consortium, Member, load_consortium
-from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.governance import Propose, Vote
-from twinledger.consortium.operations.identities import AdmitIdentity, RotateKey
-from twinledger.consortium.operations.nodes import (
+from twinledger.core.consortium.configuration import CONFIGURATION_KEY, agreed_nodes, with_votes
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
+from twinledger.core.consortium.governance.changes import AdmitMember, Change, RemoveMember
+from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.proposals import Proposal, find_proposal
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.identities import endorse_admin, find_identity
+from twinledger.core.consortium.members import CONSORTIUM_KEY, Consortium, Member, load_consortium
+from twinledger.core.consortium.operations.context import Context
+from twinledger.core.consortium.operations.governance import Propose, Vote
+from twinledger.core.consortium.operations.identities import AdmitIdentity, RotateKey
+from twinledger.core.consortium.operations.nodes import (
     BringNode,
     ReplaceNode,
     UpdateNode,
     endorse_witness,
 )
-from twinledger.consortium.rules import DEFAULT_RULES, Rules
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.heads.endorsement import KeyEndorsement
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.receipt import Event
-from twinledger.ledger.state import Record
-from twinledger.ledger.transaction import TransactionId
-from twinledger.twins.operations.registry import KINDS
-from twinledger.twins.rules.deciding import transaction_budget
+from twinledger.core.consortium.rules import DEFAULT_RULES, Rules
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.heads.endorsement import KeyEndorsement
+from twinledger.core.ledger.names import IdentityName, MemberName
+from twinledger.core.ledger.receipt import Event
+from twinledger.core.ledger.state import Record
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins.operations.registry import KINDS
+from twinledger.core.twins.rules.deciding import transaction_budget
 
 DAY_US = 86_400_000_000
 

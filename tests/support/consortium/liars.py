@@ -4,12 +4,12 @@ from tests.support.execution.chain import signer
 from tests.support.ledger.heads import NOW_S, branch, head_of
 from tests.support.ledger.trees import MemoryHistory
 from twinledger.consensus import NodeId
-from twinledger.consortium.nodes import witness_name
-from twinledger.ledger.heads.checkpoint import origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.heads.evidence import Claim, Evidence, SignedHead, find_evidence
-from twinledger.ledger.keys import MessageSigner
-from twinledger.ledger.names import MemberName
+from twinledger.core.consortium.nodes import witness_name
+from twinledger.core.ledger.heads.checkpoint import origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.heads.evidence import Claim, Evidence, SignedHead, find_evidence
+from twinledger.core.ledger.keys import MessageSigner
+from twinledger.core.ledger.names import MemberName
 
 ONE, TWO = (MemoryHistory.of(branch(3, name, 9)) for name in (b"one", b"two"))
 

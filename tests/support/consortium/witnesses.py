@@ -10,19 +10,19 @@ from functools import cache
 from hashlib import sha256
 
 from tests.support.ledger.trees import MemoryHistory
-from twinledger.consortium.heads import Findings, HeadKeeper
-from twinledger.consortium.heads.gathering import Gathering
-from twinledger.consortium.heads.own_heads import OwnHeads
-from twinledger.consortium.heads.signing import Signing
-from twinledger.consortium.rules import default_quorum
-from twinledger.consortium.witnesses import Certificate, Witness, WitnessSet
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.heads.endorsement import Endorsement
-from twinledger.ledger.heads.evidence import Evidence, SignedHead, check_evidence
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import MemberName
-from twinledger.ledger.trees.history_tree import append, consistency_proof, root
+from twinledger.core.consortium.heads import Findings, HeadKeeper
+from twinledger.core.consortium.heads.gathering import Gathering
+from twinledger.core.consortium.heads.own_heads import OwnHeads
+from twinledger.core.consortium.heads.signing import Signing
+from twinledger.core.consortium.rules import default_quorum
+from twinledger.core.consortium.witnesses import Certificate, Witness, WitnessSet
+from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.heads.endorsement import Endorsement
+from twinledger.core.ledger.heads.evidence import Evidence, SignedHead, check_evidence
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.ledger.trees.history_tree import append, consistency_proof, root
 
 ORIGIN = origin_of(sha256(b"chain").digest())
 ENDORSED: dict[bytes, Endorsement] = {}

@@ -6,14 +6,14 @@ from typing import Any, Final
 from tests.support.execution.chain import SECOND_US, Chain, identities, signer
 from tests.support.execution.hostile import FOUNDERS, Hostile, founded, ground, voting
 from tests.support.ledger.wire import admit
-from twinledger.consortium.governance.proposals import count as proposal_count
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.members import load_consortium
-from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, Limits
-from twinledger.ledger.roles import Role
-from twinledger.ledger.state import decode_leaf
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.approvals import find_approval
+from twinledger.core.consortium.governance.proposals import count as proposal_count
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.ledger.limits import DAY_US, DEFAULT_LIMITS, Limits
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.state import decode_leaf
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.approvals import find_approval
 from twinledger.v1.governance_pb2 import ChangeProtocol, Propose
 from twinledger.v1.operation_pb2 import Operation
 

@@ -8,28 +8,28 @@ import pytest
 
 from twinledger.client.operations import admit_identity
 from twinledger.consensus import Configuration, EntryKind, NodeId
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.identities import (
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.identities import (
     IdentityRecord,
     endorse_admin,
     find_identity,
     identities_at,
 )
-from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Member, load_consortium
-from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.execution.results import Block, Execution
-from twinledger.execution.step import genesis_block, step
-from twinledger.ledger.block import encode_body
-from twinledger.ledger.key_proof import prove_key
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.receipt import Event, EventKind, Firing, Receipt, firings
-from twinledger.ledger.roles import Role
-from twinledger.ledger.state import SortedState
-from twinledger.ledger.transaction import Signer, TransactionId, sign
-from twinledger.ledger.trees.state_tree_page import Page, PageKey
-from twinledger.twins.operations.registry import KINDS
+from twinledger.core.consortium.members import CONSORTIUM_KEY, Admin, Member, load_consortium
+from twinledger.core.consortium.nodes import Node, NodeCertificate
+from twinledger.core.execution.results import Block, Execution
+from twinledger.core.execution.step import genesis_block, step
+from twinledger.core.ledger.block import encode_body
+from twinledger.core.ledger.key_proof import prove_key
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.core.ledger.names import IdentityName, MemberName
+from twinledger.core.ledger.receipt import Event, EventKind, Firing, Receipt, firings
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.state import SortedState
+from twinledger.core.ledger.transaction import Signer, TransactionId, sign
+from twinledger.core.ledger.trees.state_tree_page import Page, PageKey
+from twinledger.core.twins.operations.registry import KINDS
 from twinledger.v1.operation_pb2 import Operation
 
 START_US = 1_795_305_600_000_000

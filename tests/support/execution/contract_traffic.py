@@ -11,10 +11,10 @@ from tests.support.execution.protocol_3_traffic import PrivateTraffic, prepared
 from tests.support.execution.ruling import definition
 from tests.support.ledger.wire import batch, record
 from twinledger.client import operations as op
-from twinledger.consortium.governance.proposals import count
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.reading import load_twin
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.consortium.governance.proposals import count
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.reading import load_twin
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import Operation
 
 RULES = {

@@ -7,12 +7,12 @@ from tests.support.execution.protocol_2 import upgraded
 from tests.support.execution.ruling import MODEL, adopt
 from tests.support.ledger.wire import create
 from twinledger.client import Samples, operations
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.transaction import Signer
-from twinledger.ledger.values import from_wire
-from twinledger.queries.twin_rules import bindings
-from twinledger.twins.effects import EffectRecord
-from twinledger.twins.reading import load_twin
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.ledger.values import from_wire
+from twinledger.core.queries.twin_rules import bindings
+from twinledger.core.twins.effects import EffectRecord
+from twinledger.core.twins.reading import load_twin
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.twin_service_pb2 import TwinMove
 

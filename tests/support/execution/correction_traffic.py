@@ -7,9 +7,9 @@ from typing import Any, Final
 from tests.support.execution.approval_traffic import ApprovalTraffic, record_at
 from tests.support.execution.chain import START_US, Chain, judged
 from tests.support.ledger.wire import batch, record
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, HOUR_US
-from twinledger.ledger.values import from_wire, to_wire
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.limits import DAY_US, DEFAULT_LIMITS, HOUR_US
+from twinledger.core.ledger.values import from_wire, to_wire
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch, SampleChange
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody

@@ -11,13 +11,13 @@ from tests.support.execution.protocol_3 import segment, slots
 from tests.support.execution.protocol_3_traffic import PrivateTraffic
 from tests.support.execution.ruling import adopt
 from twinledger.client import operations as op
-from twinledger.consortium.governance.proposals import count
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.approvals import find_approval
-from twinledger.twins.custody import custodian_of, find_custody
-from twinledger.twins.reading import load_twin, relationships
+from twinledger.core.consortium.governance.proposals import count
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.approvals import find_approval
+from twinledger.core.twins.custody import custodian_of, find_custody
+from twinledger.core.twins.reading import load_twin, relationships
 from twinledger.v1.operation_pb2 import Operation
 
 TWINS: Final = ("pallet", "box", "crate", "pump")

@@ -31,7 +31,7 @@ from tests.support.execution.second_edition_traffic import SecondEditionTraffic
 from tests.support.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
 from twinledger.compiled import FORM
 from twinledger.consensus import EntryKind
-from twinledger.execution.results import Execution
+from twinledger.core.execution.results import Execution
 
 BLOCKS: Final = 6
 """Of a seed. Then the chain begins again, for what is left of it has little more to decide."""

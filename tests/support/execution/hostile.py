@@ -40,7 +40,6 @@ from tests.support.ledger.wire import (
     update,
 )
 from tests.support.twins.build import model, prop
-from twinledger.arguments.checking import unchecked
 from twinledger.client.operations import (
     accept_rule,
     add_rule,
@@ -58,34 +57,35 @@ from twinledger.client.operations import (
     update_node,
 )
 from twinledger.consensus import Configuration, NodeId
-from twinledger.consortium.configuration import agreed_nodes, load_configuration
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.files.join_file import signed_bytes as join_message
-from twinledger.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.proposals import Proposal, Status, count, find_proposal
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.identities import IdentityRecord, endorse_admin, find_identity
-from twinledger.consortium.members import load_consortium
-from twinledger.consortium.operations.nodes import endorse_witness
-from twinledger.consortium.recovery.file import Fork
-from twinledger.consortium.recovery.file import signed_bytes as recovery_message
-from twinledger.consortium.recovery.opening import configuration_of
-from twinledger.consortium.recovery.statement import StatedHead
-from twinledger.consortium.witnesses import witness_set
-from twinledger.ledger import domains
-from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.heads.endorsement import KeyEndorsement
-from twinledger.ledger.key_proof import prove_key
-from twinledger.ledger.keys import MessageSigner
-from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
-from twinledger.ledger.names import IdentityName, MemberName, member_of
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer, assemble, author_names, signature
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.rules.records import load_head
+from twinledger.core.consortium.configuration import agreed_nodes, load_configuration
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.files.join_file import signed_bytes as join_message
+from twinledger.core.consortium.files.signed_file import SignatureLine, SignedFile, sorted_lines
+from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.proposals import Proposal, Status, count, find_proposal
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.identities import IdentityRecord, endorse_admin, find_identity
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.consortium.operations.nodes import endorse_witness
+from twinledger.core.consortium.recovery.file import Fork
+from twinledger.core.consortium.recovery.file import signed_bytes as recovery_message
+from twinledger.core.consortium.recovery.opening import configuration_of
+from twinledger.core.consortium.recovery.statement import StatedHead
+from twinledger.core.consortium.witnesses import witness_set
+from twinledger.core.ledger import domains
+from twinledger.core.ledger.canonical import decode, encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.heads.endorsement import KeyEndorsement
+from twinledger.core.ledger.key_proof import prove_key
+from twinledger.core.ledger.keys import MessageSigner
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.core.ledger.names import IdentityName, MemberName, member_of
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer, assemble, author_names, signature
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.rules.records import load_head
+from twinledger.system.arguments.checking import unchecked
 from twinledger.v1 import governance_pb2
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.rule_pb2 import RuleDefinition

@@ -9,12 +9,12 @@ from tests.support.execution.protocol_3 import US
 from tests.support.execution.protocol_3_traffic import PrivateTraffic
 from tests.support.execution.transactions import proposal_of, proposing
 from twinledger.client import operations as op
-from twinledger.consortium.governance import proposals
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.custody import custodian_of, find_custody
-from twinledger.twins.reading import load_twin
+from twinledger.core.consortium.governance import proposals
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.custody import custodian_of, find_custody
+from twinledger.core.twins.reading import load_twin
 from twinledger.v1.operation_pb2 import Operation
 
 MEMBERS = ("utility", "maker", "polar", "swift")

@@ -4,7 +4,7 @@ from tests.support.execution.protocol_2 import correcting
 from tests.support.execution.ruling import adopted, definition
 from tests.support.ledger.wire import migrate
 from twinledger.client import operations
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.v1 import access_pb2, model_pb2
 from twinledger.v1.operation_pb2 import Operation
 

@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from tests.support.execution.chain import START_US, UTILITY, Chain, Judged, member, signer
 from tests.support.execution.transactions import passing
 from twinledger.client import Samples, operations
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.approvals import ApprovalRecord, find_approval
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.approvals import ApprovalRecord, find_approval
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import Operation
 
 

@@ -20,11 +20,11 @@ from tests.support.execution.twin_traffic import (
 from tests.support.ledger.wire import admit, create, set_
 from tests.support.twins import build
 from twinledger.client.operations import accept_rule, disable_rule, register_model
-from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.ledger.values import to_wire
-from twinledger.twins.rules.records import load_head
+from twinledger.core.ledger.limits import DAY_US, DEFAULT_LIMITS
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.ledger.values import to_wire
+from twinledger.core.twins.rules.records import load_head
 from twinledger.v1.governance_pb2 import GrantNamespaces
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import Operation

@@ -3,9 +3,13 @@
 from tests.support.execution.chain import Chain
 from tests.support.execution.protocol_2 import upgraded
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.twins.private.bindings import SeriesBinding, find_private_series, find_private_twin
-from twinledger.twins.private.days import find_day
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.private.bindings import (
+    SeriesBinding,
+    find_private_series,
+    find_private_twin,
+)
+from twinledger.core.twins.private.days import find_day
 from twinledger.v1.operation_pb2 import Operation
 
 US, THEM = "member:utility", "member:maker"

@@ -10,13 +10,13 @@ from tests.support.execution.protocol_3 import THEM, US, next_seal, root_of, seg
 from tests.support.execution.ruling import adopted, definition
 from tests.support.ledger.wire import batch, record
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.approvals import COUNT_KEY, approval_count, find_approval
-from twinledger.twins.private.days import DAYS, Day, split_day_key
-from twinledger.twins.reading import load_twin, relationships
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.approvals import COUNT_KEY, approval_count, find_approval
+from twinledger.core.twins.private.days import DAYS, Day, split_day_key
+from twinledger.core.twins.reading import load_twin, relationships
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import Operation
 

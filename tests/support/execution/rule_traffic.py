@@ -20,11 +20,11 @@ from tests.support.ledger.wire import (
     update,
 )
 from twinledger.client.operations import accept_rule, disable_rule
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.reading import load_twin
-from twinledger.twins.rules.records import load_head
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.reading import load_twin
+from twinledger.core.twins.rules.records import load_head
 from twinledger.v1.operation_pb2 import Operation
 
 ADMINS: Final = {"utility": UTILITY, "maker": MAKER}

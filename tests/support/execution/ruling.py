@@ -4,9 +4,9 @@ from functools import cache
 
 from tests.support.execution.chain import UTILITY, Chain, Judged
 from twinledger.client.operations import accept_rule, add_rule
-from twinledger.ledger.state import decode_leaf
-from twinledger.ledger.transaction import Signer
-from twinledger.rule_text import parse_rule
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.state import decode_leaf
+from twinledger.core.ledger.transaction import Signer
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.rule_pb2 import RuleDefinition
 

@@ -13,14 +13,14 @@ from tests.support.execution.ruling import definition
 from tests.support.ledger import wire
 from tests.support.twins import build
 from twinledger.client import operations as op
-from twinledger.consortium.governance.proposals import count as proposal_count
-from twinledger.consortium.members import load_consortium
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.roles import Role
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.approvals import find_approval
-from twinledger.twins.rules.records import load_head
+from twinledger.core.consortium.governance.proposals import count as proposal_count
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.approvals import find_approval
+from twinledger.core.twins.rules.records import load_head
 from twinledger.v1.governance_pb2 import Propose
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.rule_pb2 import RuleDefinition

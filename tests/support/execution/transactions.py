@@ -6,17 +6,17 @@ from tests.support.execution.chain import MAKER, UTILITY, Chain
 from tests.support.execution.hostile import proposal_of
 from tests.support.ledger.wire import create, set_, update
 from twinledger.client.operations import propose, vote
-from twinledger.consortium.governance.changes import Change
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.proposals import count
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import load_consortium
-from twinledger.execution.transaction import parse
-from twinledger.ledger.errors import Code
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer, assemble, sign, signature
+from twinledger.core.consortium.governance.changes import Change
+from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.proposals import count
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.execution.transaction import parse
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import Signer, assemble, sign, signature
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 CHAIN = bytes(range(32))

@@ -20,16 +20,16 @@ from twinledger.client.operations import (
     send_command,
     share_content,
 )
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US, Limits
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.roles import Role
-from twinledger.ledger.values import to_wire
-from twinledger.twins.commands import load_list
-from twinledger.twins.content.records import Content, find_content
-from twinledger.twins.models import model_of
-from twinledger.twins.models.table import lines_of
-from twinledger.twins.reading import relationships, twins
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import DAY_US, Limits
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.values import to_wire
+from twinledger.core.twins.commands import load_list
+from twinledger.core.twins.content.records import Content, find_content
+from twinledger.core.twins.models import model_of
+from twinledger.core.twins.models.table import lines_of
+from twinledger.core.twins.reading import relationships, twins
 from twinledger.v1 import governance_pb2, model_pb2
 from twinledger.v1.operation_pb2 import Operation
 

@@ -3,11 +3,11 @@
 from collections.abc import Iterable
 
 from tests.support.ledger.trees import MemoryHistory
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.heads.evidence import Claim, SignedHead
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.trees.history_tree import root
+from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.heads.evidence import Claim, SignedHead
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.trees.history_tree import root
 
 CHAIN_ID = bytes(range(32))
 ORIGIN = origin_of(CHAIN_ID)

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 
 @contextmanager

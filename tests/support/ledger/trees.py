@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
 
-from twinledger.ledger.trees.history_tree import SubtreeId, append
-from twinledger.ledger.trees.state_tree import Change, PageWriter, TreeUpdate, update
-from twinledger.ledger.trees.state_tree_page import (
+from twinledger.core.ledger.trees.history_tree import SubtreeId, append
+from twinledger.core.ledger.trees.state_tree import Change, PageWriter, TreeUpdate, update
+from twinledger.core.ledger.trees.state_tree_page import (
     Branch,
     Page,
     PageKey,

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import Any, cast
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.roles import Role
-from twinledger.ledger.values import to_wire
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.values import to_wire
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.v1 import access_pb2
 from twinledger.v1.operation_pb2 import (
     SECTION_UNSPECIFIED,

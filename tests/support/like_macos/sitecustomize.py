@@ -115,7 +115,7 @@ def take_linux_away():
 
 
 def name_it_macos():
-    from twinledger.files import platform
+    from twinledger.system.files import platform
 
     def control(file, command, *rest, real=fcntl.fcntl):
         return os.fsync(file) if command == F_FULLFSYNC else real(file, command, *rest)

@@ -9,10 +9,10 @@ from tests.support.mirror.correcting import Correcting
 from tests.support.mirror.iceberg import Exported
 from tests.support.twins.build import model, telemetry
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.iceberg import moves
-from twinledger.twins.series.corrections import SampleChange
 
 MIDNIGHT_US = START_US // DAY_US * DAY_US - 3 * DAY_US
 FROM_US, TO_US = MIDNIGHT_US - 3 * HOUR_US, MIDNIGHT_US + 2 * HOUR_US

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes.alarm_rows import Alarm
 
 FIRST = 3 * 24 * 60 + 60

@@ -7,10 +7,10 @@ from pathlib import Path
 
 from tests.support.mirror.mirrored import certified
 from tests.support.proofs.world import World
+from twinledger.core.proofs.building.reads import block_transactions_claim
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.building.reads import block_transactions_claim
 
 
 @dataclass(frozen=True)

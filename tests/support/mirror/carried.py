@@ -3,9 +3,9 @@
 from tests.support.execution.chain import MAKER, UTILITY, signer
 from tests.support.mirror.episodes import Watched, at
 from twinledger.client import operations as op
-from twinledger.ledger.roles import Role
-from twinledger.twins.custody import custodian_of
-from twinledger.twins.reading import find_twin
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.custody import custodian_of
+from twinledger.core.twins.reading import find_twin
 from twinledger.v1.custody_pb2 import HandOver, ReportCustody
 from twinledger.v1.operation_pb2 import Operation
 

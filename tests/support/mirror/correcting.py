@@ -9,9 +9,9 @@ from tests.support.execution.chain import START_US, Chain
 from tests.support.execution.protocol_2 import correcting, upgraded
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import Samples, operations
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.twins.series.corrections import Corrector, SampleChange
 from twinledger.mirror.reading.view import View
-from twinledger.twins.series.corrections import Corrector, SampleChange
 from twinledger.v1.operation_pb2 import Operation
 
 FIRST_US = START_US // HOUR_US * HOUR_US - 24 * HOUR_US

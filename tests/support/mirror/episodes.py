@@ -9,8 +9,10 @@ from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.correcting import Correcting
 from tests.support.mirror.lake import Files, KeptLake
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, MINUTE_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.alarm_rows import Alarm
@@ -19,8 +21,6 @@ from twinledger.mirror.episodes.splices import episode_of
 from twinledger.mirror.episodes.stores import destroy_private, private_store
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import LakeAccess, View
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.series.corrections import SampleChange
 
 WARM = "when telemetry.heat > 8 for 10m then raise warm(telemetry.heat)"
 GUEST = "maker/guest"

@@ -11,16 +11,16 @@ from tests.support.mirror.mirrored import certified
 from tests.support.proofs.files import Ledger
 from tests.support.proofs.world import founded
 from twinledger.client import operations as op
-from twinledger.consortium.members import CONSORTIUM_KEY
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.members import CONSORTIUM_KEY
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.cases.assembling import assemble
 from twinledger.mirror.cases.request import Case, CaseRequest
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.past.progress import no_progress
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Permission
 
 MEMBERS = ("maker", "plant", "utility")
 GUEST = "plant/guest"

@@ -13,12 +13,12 @@ from tests.support.cli.user import WITHIN_S, until
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, Profile, connect
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.progress import Phase, Progress
+from twinledger.system.rpc import cancel_and_wait
 
 
 def node_in(folder: Path, *, protocol: int = 1, **storage: object) -> SingleNode:

@@ -16,20 +16,20 @@ from typing import Any
 from tests.support.execution.chain import UTILITY
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.transaction import Signer
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.segments.files import pack
+from twinledger.core.segments.leaves import Leaf, correction_note
+from twinledger.core.twins.private.bindings import find_binding
+from twinledger.core.twins.private.days import SegmentEntry
+from twinledger.core.twins.records import Origin
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.database.values import sample_of
 from twinledger.mirror.lake.keeping.keeper import Keeper
 from twinledger.mirror.lake.manifest import DayId
 from twinledger.mirror.lake.messages import SealRequest
 from twinledger.mirror.lake.snapshot import Lake, Snapshot
-from twinledger.segments.files import pack
-from twinledger.segments.leaves import Leaf, correction_note
-from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.days import SegmentEntry
-from twinledger.twins.records import Origin
-from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import Operation
 
 

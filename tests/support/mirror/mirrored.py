@@ -19,10 +19,10 @@ from typing import Any, Self
 from tests.support.execution.chain import MAKER, SECOND_US, UTILITY, Chain, Judged
 from tests.support.execution.transactions import proposal_of, proposing
 from twinledger.client.operations import vote
-from twinledger.consortium.governance import proposals
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.execution.results import Execution
-from twinledger.ledger.transaction import Signer
+from twinledger.core.consortium.governance import proposals
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.execution.results import Execution
+from twinledger.core.ledger.transaction import Signer
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer

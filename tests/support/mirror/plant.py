@@ -16,10 +16,10 @@ import pytest
 from tests.support.execution.chain import START_US, key_proof, signer
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.mirror.graphs import answers
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Effect, Permission
 
 ADMIN: Final = "utility/admin"
 GUEST: Final = "utility/guest"

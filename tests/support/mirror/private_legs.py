@@ -4,7 +4,7 @@ from tests.support.execution.legs import FOLLOWING, handing
 from tests.support.execution.protocol_3 import slots
 from tests.support.mirror.episodes import Watched, at
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms.access import sees_private
 from twinledger.mirror.episodes.stores import private_store, read_head
 

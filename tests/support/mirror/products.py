@@ -3,7 +3,7 @@
 import json
 
 from twinledger.client import operations as op
-from twinledger.dtdl.parser import parse
+from twinledger.client.dtdl.parser import parse
 from twinledger.portal.public.settings import (
     DEFAULT_LISTEN,
     PartRelationship,

@@ -23,10 +23,11 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, TransactionReceipt, connect_sync
 from twinledger.client import operations as op
 from twinledger.client.blocking.generated import SyncLedger
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.roles import Role
+from twinledger.core.proofs.verify import verify
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.episodes.service import keep_episodes
 from twinledger.mirror.following.follower import Follower
@@ -39,8 +40,7 @@ from twinledger.portal.signing.keys import Keys
 from twinledger.portal.signing.signer import Signer
 from twinledger.portal.web import guard, logins, server
 from twinledger.portal.web.settings import Settings
-from twinledger.proofs.verify import verify
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.system.rpc import cancel_and_wait
 
 PASSWORD = "correct horse battery"
 KEPT_HEIGHTS = 4

@@ -23,8 +23,8 @@ from tests.support.certificates.web_certificate import write_certificate
 from tests.support.execution.chain import signer
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client.operations import admit_identity
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.roles import Role
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.progress import Phase, Progress
 from twinledger.mirror.lake.snapshot import Lake

@@ -23,12 +23,13 @@ from tests.support.execution.chain import (
 from tests.support.mirror.mirrored import certified
 from tests.support.twins.build import model, prop
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeRules
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import load_consortium
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.governance.changes import ChangeRules
+from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
@@ -37,7 +38,6 @@ from twinledger.mirror.database.versions.lookups import covered_ranges
 from twinledger.mirror.database.versions.passing import Passing
 from twinledger.mirror.database.versions.summaries import summaries
 from twinledger.mirror.database.writing import Writer
-from twinledger.twins.access_rules import Permission
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 
 TANK = "dtmi:utility:Tank;1"

@@ -10,12 +10,12 @@ from tests.support.execution.transactions import proposal_of, proposing, vote
 from tests.support.mirror.evidence import Archive
 from tests.support.proofs.files import ProofFile
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.cases.request import Case
-from twinledger.proofs.bundle import Bundle
-from twinledger.twins.series.corrections import SampleChange
 
 CLAUSE = "telemetry.temperature > 8 for 30m"
 DAY = START_US - START_US % DAY_US - 20 * DAY_US

@@ -9,7 +9,7 @@ import jsonschema_rs
 import requests
 
 from tests.support.mirror.rig import Rig
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
 from twinledger.portal.api import routes
 
 _NUMBERS = count()

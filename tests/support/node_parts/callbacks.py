@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from twinledger.node.ordering.replica import ReplicaCallbacks
-from twinledger.node.peers.transport import PeerCallbacks
+from twinledger.server.ordering.replica import ReplicaCallbacks
+from twinledger.server.peers.transport import PeerCallbacks
 from twinledger.v1.peer_service_pb2 import PeerHello
 
 

@@ -1,6 +1,6 @@
 """A clock that a test moves by hand."""
 
-from twinledger.node.calls.cpu_quota import CpuQuota
+from twinledger.server.calls.cpu_quota import CpuQuota
 
 
 class Clock:

@@ -23,18 +23,18 @@ from twinledger.consensus import (
     VoteResponse,
     make_entry,
 )
-from twinledger.ledger.block import BlockBody
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.transaction import TransactionId
-from twinledger.node.clock import machine_us
-from twinledger.node.ordering.commit_notifier import CommitNotifier
-from twinledger.node.ordering.deferring import Deferring
-from twinledger.node.ordering.fair_queue import Account
-from twinledger.node.ordering.pool import Pool
-from twinledger.node.ordering.proposer import Proposer
-from twinledger.node.ordering.replica import Replica
-from twinledger.node.peers.dialling import Dialling
-from twinledger.node.peers.transport import Transport
+from twinledger.core.ledger.block import BlockBody
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.server.clock import machine_us
+from twinledger.server.ordering.commit_notifier import CommitNotifier
+from twinledger.server.ordering.deferring import Deferring
+from twinledger.server.ordering.fair_queue import Account
+from twinledger.server.ordering.pool import Pool
+from twinledger.server.ordering.proposer import Proposer
+from twinledger.server.ordering.replica import Replica
+from twinledger.server.peers.dialling import Dialling
+from twinledger.server.peers.transport import Transport
 from twinledger.simulation.process import SimulatedSignatures
 from twinledger.v1.peer_service_pb2 import ClockSignal
 

@@ -12,15 +12,15 @@ from typing import Any
 from scripts.benchmark.chain import ADMIN, Chain
 from tests.support.node_parts.led import BEFORE, Led
 from twinledger.client import operations as op
-from twinledger.execution.step import limits_of
-from twinledger.execution.transaction import parse
-from twinledger.ledger.transaction import Signer, sign
-from twinledger.node.ordering.default_allowance import DefaultAllowance
-from twinledger.node.ordering.fair_queue import Account
-from twinledger.node.ordering.preparation import Preparation
-from twinledger.node.ordering.reads import ReadHeights
-from twinledger.node.ordering.screening import Screening
-from twinledger.node.ordering.submission import Submission
+from twinledger.core.execution.step import limits_of
+from twinledger.core.execution.transaction import parse
+from twinledger.core.ledger.transaction import Signer, sign
+from twinledger.server.ordering.default_allowance import DefaultAllowance
+from twinledger.server.ordering.fair_queue import Account
+from twinledger.server.ordering.preparation import Preparation
+from twinledger.server.ordering.reads import ReadHeights
+from twinledger.server.ordering.screening import Screening
+from twinledger.server.ordering.submission import Submission
 from twinledger.v1.peer_service_pb2 import ForwardRefusal
 
 CALLER = Account("a", "a/device")

@@ -4,10 +4,10 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 from typing import Any
 
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
-from twinledger.node.calls.admission_control import CallSender
-from twinledger.node.calls.readers import THREADS, ReaderThreads
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.roles import Role
+from twinledger.server.calls.admission_control import CallSender
+from twinledger.server.calls.readers import THREADS, ReaderThreads
 
 
 def new_readers() -> ReaderThreads:

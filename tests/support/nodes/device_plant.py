@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Ledger, Profile, Role, connect
 from twinledger.connectors import Outbox, Problem, Reading
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.errors import Code, suppress_codes
 
 START_US = 1_700_000_000_000_000
 

@@ -3,10 +3,10 @@
 import sys
 from pathlib import Path
 
-from twinledger.node.main import run
-from twinledger.node.snapshots import taking
-from twinledger.storage.snapshots import content, install
-from twinledger.storage.snapshots import format as snapshot_format
+from twinledger.server.main import run
+from twinledger.server.snapshots import taking
+from twinledger.server.storage.snapshots import content, install
+from twinledger.server.storage.snapshots import format as snapshot_format
 
 
 def shorten(set_attribute):

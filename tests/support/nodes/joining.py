@@ -11,11 +11,11 @@ from scripts.benchmark.chain import Chain, member
 from tests.support.cli.commands import answer
 from tests.support.nodes.single_node import free_address
 from twinledger.consensus import NodeId
-from twinledger.consortium.members import Member
-from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
-from twinledger.node.configuration import load
-from twinledger.node.running import RunningNode
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.core.consortium.members import Member
+from twinledger.server.configuration import load
+from twinledger.server.running import RunningNode
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.system.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 
 
 @dataclass

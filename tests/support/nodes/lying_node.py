@@ -14,7 +14,7 @@ from tests.support.client.fake_node import Refusal, abort
 from tests.support.nodes.rpcs import CLIENT_FILES, methods_of
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Profile, TrustedNode
-from twinledger.credentials.certificates import to_pem
+from twinledger.system.credentials.certificates import to_pem
 
 Lie = Callable[[str, Message], Message]
 """Returns the answer to send instead of a method's true answer."""

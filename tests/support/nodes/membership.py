@@ -9,16 +9,16 @@ from tests.support.nodes.single_node import free_address
 from twinledger.cli.shell.connection import Connection, find_target
 from twinledger.client import Identity, Ledger, Operation, connect
 from twinledger.client.operations import propose, replace_node, vote
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governance.changes import AdmitMember, Change, RemoveMember
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.governance.changes import AdmitMember, Change, RemoveMember
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.ledger.receipt import EventKind
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, NodeEntry, profile_path
 from twinledger.devnet.process import PROGRAM
-from twinledger.ledger.names import MemberName
-from twinledger.ledger.receipt import EventKind
-from twinledger.maintenance.joining import JOIN_FILE, NewMember, make_join
-from twinledger.maintenance.node_folder import make_node_folder
-from twinledger.node.configuration import Configuration, load
+from twinledger.server.configuration import Configuration, load
+from twinledger.server.maintenance.joining import JOIN_FILE, NewMember, make_join
+from twinledger.server.maintenance.node_folder import make_node_folder
 
 WITHIN_S = 180
 SLOW_TICKS = {"consensus": {"tick_ms": 60}}

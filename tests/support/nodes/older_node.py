@@ -3,6 +3,6 @@
 import sys
 from pathlib import Path
 
-from twinledger.node.main import run
+from twinledger.server.main import run
 
 sys.exit(run(Path(sys.argv[sys.argv.index("--config") + 1]), protocol_versions=frozenset({1})))

@@ -47,7 +47,7 @@ def _run(config: Path, peers: Path | None) -> int:
 
     time.time_ns, time.clock_gettime_ns = shifted_ns, shifted_timer_ns
     time.time = lambda: shifted_ns() / 1e9
-    from twinledger.node.main import run  # imported only after the clock is patched
+    from twinledger.server.main import run  # imported only after the clock is patched
 
     return run(config, peers=peers)
 

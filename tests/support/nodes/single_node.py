@@ -18,19 +18,19 @@ from tests.support.certificates.transport_keys import channel
 from tests.support.nodes.calling import calling_as
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.members import Admin, Member
-from twinledger.credentials.channels import Credential
-from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.members import Admin, Member
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.names import IdentityName, MemberName
+from twinledger.core.ledger.transaction import Signer, sign
 from twinledger.devnet.creation import HOST, free_ports
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.transaction import Signer, sign
-from twinledger.node.configuration import load
-from twinledger.storage.chain.store import KEPT_HEIGHTS
-from twinledger.storage.disk.room import FreeBytes, free_bytes
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.server.configuration import load
+from twinledger.server.storage.chain.store import KEPT_HEIGHTS
+from twinledger.server.storage.disk.room import FreeBytes, free_bytes
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.system.credentials.channels import Credential
+from twinledger.system.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
 from twinledger.testing.nodes import RESERVE_BYTES, started_node
 from twinledger.v1 import ledger_service_pb2, operation_pb2, operator_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub

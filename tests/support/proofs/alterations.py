@@ -13,11 +13,11 @@ from tests.support.proofs import corruptions
 from tests.support.proofs.cases import Case
 from tests.support.proofs.files import ProofFile
 from tests.support.proofs.stories import AWKWARD, HOSTILE, OWN_NAMES
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, decode, encode
-from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
-from twinledger.ledger.values import to_wire
-from twinledger.ledger.wire import is_repeated
-from twinledger.proofs import bundle
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, decode, encode
+from twinledger.core.ledger.escapes import escape_path, escape_relationship, escape_twin_id
+from twinledger.core.ledger.values import to_wire
+from twinledger.core.ledger.wire import is_repeated
+from twinledger.core.proofs import bundle
 from twinledger.v1.operation_pb2 import Operation
 
 _TEXTS = [

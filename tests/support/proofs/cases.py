@@ -8,28 +8,28 @@ from tests.support.ledger.wire import batch, create, increment, record, relate, 
 from tests.support.proofs.world import World
 from tests.support.twins.build import model, prop, telemetry
 from twinledger.client.operations import register_model
-from twinledger.execution.transaction import parse
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import assemble
-from twinledger.ledger.wire import read_message
-from twinledger.proofs.building.builder import Builder
-from twinledger.proofs.building.histories import (
+from twinledger.core.execution.transaction import parse
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.transaction import assemble
+from twinledger.core.ledger.wire import read_message
+from twinledger.core.proofs.building.builder import Builder
+from twinledger.core.proofs.building.histories import (
     BlockTrees,
     history_claim,
     outcome_claim,
     transaction_claim,
 )
-from twinledger.proofs.building.reads import (
+from twinledger.core.proofs.building.reads import (
     block_claim,
     block_transactions_claim,
     parts_claim,
     state_claim,
     updates_claim,
 )
-from twinledger.proofs.checking.trust import TrustState
-from twinledger.proofs.claims import Claim, TransactionClaim
-from twinledger.proofs.verify import verify
+from twinledger.core.proofs.checking.trust import TrustState
+from twinledger.core.proofs.claims import Claim, TransactionClaim
+from twinledger.core.proofs.verify import verify
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 PUMP, TANK = TwinId("pump-7"), TwinId("tank-1")

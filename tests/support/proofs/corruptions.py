@@ -11,9 +11,9 @@ from typing import Any
 
 from tests.support.proofs.cases import Case, cases, world
 from tests.support.proofs.world import World
-from twinledger.ledger.canonical import Timestamp, decode, encode
-from twinledger.ledger.heads.note import SignedNote
-from twinledger.proofs.bundle import FIRST_LINE
+from twinledger.core.ledger.canonical import Timestamp, decode, encode
+from twinledger.core.ledger.heads.note import SignedNote
+from twinledger.core.proofs.bundle import FIRST_LINE
 
 PATH_FIELDS = {"path", "consistency", "transaction_path", "receipt_path"}
 Slot = tuple[Any, Any]

@@ -10,15 +10,15 @@ from tests.support.ledger.wire import batch, create, record, relate, set_, trans
 from tests.support.proofs.files import Ledger, ProofFile
 from tests.support.twins import build
 from twinledger.client import operations
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.proofs import signed_transactions
-from twinledger.proofs.building.histories import BlockTrees
-from twinledger.proofs.building.reads import parts_claim, state_claim
-from twinledger.proofs.claims import BlockReceipts, BlockState, CaseClaim, ReceiptProof
-from twinledger.twins.series.corrections import SampleChange
-from twinledger.twins.series.range_totals import covering_keys
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs import signed_transactions
+from twinledger.core.proofs.building.histories import BlockTrees
+from twinledger.core.proofs.building.reads import parts_claim, state_claim
+from twinledger.core.proofs.claims import BlockReceipts, BlockState, CaseClaim, ReceiptProof
+from twinledger.core.twins.series.corrections import SampleChange
+from twinledger.core.twins.series.range_totals import covering_keys
 
 PACK = "dtmi:utility:Pack;1"
 MARCH_US = 1_772_323_200_000_000

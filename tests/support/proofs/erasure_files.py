@@ -9,11 +9,11 @@ from tests.support.proofs.files import ProofFile
 from tests.support.proofs.holder import DAY, Holder
 from tests.support.proofs.world import witness_key
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import RemoveMember
-from twinledger.ledger.content.collection_statement import CollectionStatement
-from twinledger.ledger.content.statement import Statement
-from twinledger.proofs.building.reads import parts_claim, state_claim
-from twinledger.proofs.erasures import encode_erasure
+from twinledger.core.consortium.governance.changes import RemoveMember
+from twinledger.core.ledger.content.collection_statement import CollectionStatement
+from twinledger.core.ledger.content.statement import Statement
+from twinledger.core.proofs.building.reads import parts_claim, state_claim
+from twinledger.core.proofs.erasures import encode_erasure
 
 PATH = "reported/name"
 

@@ -12,20 +12,25 @@ from tests.support.execution.chain import Judged, judged, two_members
 from tests.support.proofs.cases import cases, claim_of, everything
 from tests.support.proofs.world import World
 from twinledger.consensus import EntryKind
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt
-from twinledger.proofs.approvals import encode_approval, transaction_ids
-from twinledger.proofs.building.builder import Builder
-from twinledger.proofs.building.histories import history_claim, transaction_claim
-from twinledger.proofs.building.reads import block_claim, parts_claim, state_claim, updates_claim
-from twinledger.proofs.claims import Claim
-from twinledger.proofs.traces import encode_trace
-from twinledger.twins.approvals import approval_key, find_approval
-from twinledger.twins.series.range_totals import covering_keys
-from twinledger.twins.series.totals import TotalsKey
-from twinledger.twins.state_keys import twin_key
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.proofs.approvals import encode_approval, transaction_ids
+from twinledger.core.proofs.building.builder import Builder
+from twinledger.core.proofs.building.histories import history_claim, transaction_claim
+from twinledger.core.proofs.building.reads import (
+    block_claim,
+    parts_claim,
+    state_claim,
+    updates_claim,
+)
+from twinledger.core.proofs.claims import Claim
+from twinledger.core.proofs.traces import encode_trace
+from twinledger.core.twins.approvals import approval_key, find_approval
+from twinledger.core.twins.series.range_totals import covering_keys
+from twinledger.core.twins.series.totals import TotalsKey
+from twinledger.core.twins.state_keys import twin_key
 
 FORMATS = Path(__file__).resolve().parents[3] / "docs" / "formats"
 _ABSENT_KEYS = (

@@ -7,18 +7,18 @@ from typing import Any
 
 from tests.support.proofs.corruptions import slots
 from tests.support.proofs.files import Ledger, ProofFile
-from twinledger.consortium.members import consortium_hash
-from twinledger.execution.results import Execution
-from twinledger.ledger.canonical import INT_MAX, Timestamp, decode, encode
-from twinledger.ledger.receipt import Receipt, effect_id
-from twinledger.ledger.trees.merkle import tree_hash
-from twinledger.ledger.trees.state_tree import update
-from twinledger.ledger.trees.state_tree_page import Branch
-from twinledger.proofs import claims
-from twinledger.proofs.building.reads import state_claim
-from twinledger.proofs.bundle import FIRST_LINE, Bundle
-from twinledger.twins.tree import TwinLeaf
-from twinledger.twins.tree_proof import property_root
+from twinledger.core.consortium.members import consortium_hash
+from twinledger.core.execution.results import Execution
+from twinledger.core.ledger.canonical import INT_MAX, Timestamp, decode, encode
+from twinledger.core.ledger.receipt import Receipt, effect_id
+from twinledger.core.ledger.trees.merkle import tree_hash
+from twinledger.core.ledger.trees.state_tree import update
+from twinledger.core.ledger.trees.state_tree_page import Branch
+from twinledger.core.proofs import claims
+from twinledger.core.proofs.building.reads import state_claim
+from twinledger.core.proofs.bundle import FIRST_LINE, Bundle
+from twinledger.core.twins.tree import TwinLeaf
+from twinledger.core.twins.tree_proof import property_root
 
 _ANY = (None, True, False, 0, 1, 1.5, b"", b"x", "", "x", [], [1], {}, {"x": 1}, Timestamp(1))
 _ALIKE: dict[type, Sequence[Any]] = {

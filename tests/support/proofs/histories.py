@@ -9,8 +9,8 @@ from tests.support.execution.chain import START_US, member
 from tests.support.ledger.wire import create, set_, update
 from tests.support.proofs.cases import until_the_second_change
 from tests.support.proofs.world import World
-from twinledger.consortium.nodes import NodeCertificate
-from twinledger.ledger.names import MemberName
+from twinledger.core.consortium.nodes import NodeCertificate
+from twinledger.core.ledger.names import MemberName
 
 UNTIL_US = 2 * START_US
 NEW = credential("maker-1").certificate

@@ -12,21 +12,21 @@ from tests.support.proofs import corruptions
 from tests.support.proofs.corruptions import taken, written
 from tests.support.proofs.files import Ledger, ProofFile
 from twinledger.client import operations as op
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.identities import find_identity
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.proofs.building.permitted_claims import PermittedClaims
-from twinledger.proofs.verify import verify
-from twinledger.proofs.visibility import ProofVisibility
-from twinledger.segments.files import SEAL, SEGMENT, SegmentFile, pack
-from twinledger.segments.judge import Judge
-from twinledger.segments.leaves import Leaf, Omission
-from twinledger.segments.merging import as_sealed, merge_hours, seal_leaves
-from twinledger.twins.operations.segments import committed_segments
-from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.visibility import Visibility
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.consortium.identities import find_identity
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs.building.permitted_claims import PermittedClaims
+from twinledger.core.proofs.verify import verify
+from twinledger.core.proofs.visibility import ProofVisibility
+from twinledger.core.segments.files import SEAL, SEGMENT, SegmentFile, pack
+from twinledger.core.segments.judge import Judge
+from twinledger.core.segments.leaves import Leaf, Omission
+from twinledger.core.segments.merging import as_sealed, merge_hours, seal_leaves
+from twinledger.core.twins.operations.segments import committed_segments
+from twinledger.core.twins.private.bindings import find_binding
+from twinledger.core.twins.private.collections import first_kept_day
+from twinledger.core.twins.visibility import Visibility
 from twinledger.v1 import ledger_service_pb2 as pb
 
 DAY = START_US // DAY_US - 10

@@ -7,7 +7,7 @@ from playwright.sync_api import FilePayload, Page, ViewportSize
 
 from tests.support.proofs.files import ProofFile
 
-URL = Path(str(files("twinledger.proofs")), "static", "verifier.html").as_uri()
+URL = Path(str(files("twinledger.core.proofs")), "static", "verifier.html").as_uri()
 SMALL_LAPTOP = ViewportSize(width=1366, height=768)
 _VERDICT = """() => new Promise((done) => {
     const [heading, problem] = ["verdict", "problem"].map((id) => document.getElementById(id));

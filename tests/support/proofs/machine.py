@@ -13,14 +13,14 @@ from tests.support.proofs.disputes import MARCH_US, PACK, Dispute, dispute, fair
 from tests.support.proofs.files import ProofFile
 from tests.support.twins import build
 from twinledger.client import operations
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import TwinId
-from twinledger.proofs import signed_transactions
-from twinledger.proofs.building.histories import BlockTrees, history_claim
-from twinledger.proofs.building.reads import block_claim, parts_claim
-from twinledger.proofs.claims import BlockReceipts, ReceiptProof
-from twinledger.proofs.traces import encode_trace
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.proofs import signed_transactions
+from twinledger.core.proofs.building.histories import BlockTrees, history_claim
+from twinledger.core.proofs.building.reads import block_claim, parts_claim
+from twinledger.core.proofs.claims import BlockReceipts, ReceiptProof
+from twinledger.core.proofs.traces import encode_trace
+from twinledger.core.twins.series.corrections import SampleChange
 
 _ID = TwinId("pack-7")
 _CELLS = [f"cell-{n}" for n in range(20)]

@@ -8,7 +8,7 @@ from tests.support.proofs.disputes import MARCH_US, Dispute
 from tests.support.proofs.files import ProofFile
 from tests.support.twins import build
 from twinledger.client import operations as op
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.v1.operation_pb2 import Operation
 
 PACK = "pack-7"

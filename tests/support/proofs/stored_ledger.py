@@ -12,28 +12,28 @@ from tests.support.proofs.world import Book, witness_key
 from tests.support.storage.writing import chain as entries
 from tests.support.storage.writing import persist
 from twinledger.client import Question
-from twinledger.consortium.identities import find_identity
-from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
-from twinledger.consortium.storing import find_endorsement
-from twinledger.consortium.witnesses import Certificate, certify, witness_set
-from twinledger.execution.results import Execution
-from twinledger.execution.transaction import parse
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.transaction import Signer, TransactionId
-from twinledger.ledger.trees.state_tree_page import Page, PageKey
-from twinledger.node.calls.authentication import Authenticator, Caller
-from twinledger.node.calls.methods import Audience
-from twinledger.node.certifying.heads import Heads
-from twinledger.node.clock import Clock
-from twinledger.node.services.proving import Proving
-from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.claims import Claim
-from twinledger.proofs.verify import verify
-from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.log.store import LogStore
+from twinledger.core.consortium.identities import find_identity
+from twinledger.core.consortium.members import CONSORTIUM_KEY, Consortium
+from twinledger.core.consortium.storing import find_endorsement
+from twinledger.core.consortium.witnesses import Certificate, certify, witness_set
+from twinledger.core.execution.results import Execution
+from twinledger.core.execution.transaction import parse
+from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.transaction import Signer, TransactionId
+from twinledger.core.ledger.trees.state_tree_page import Page, PageKey
+from twinledger.core.proofs.building.change_paths import ChangePaths
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.claims import Claim
+from twinledger.core.proofs.verify import verify
+from twinledger.server.calls.authentication import Authenticator, Caller
+from twinledger.server.calls.methods import Audience
+from twinledger.server.certifying.heads import Heads
+from twinledger.server.clock import Clock
+from twinledger.server.services.proving import Proving
+from twinledger.server.storage.chain.proofs import ChainProofs
+from twinledger.server.storage.chain.store import ChainStore
+from twinledger.server.storage.log.store import LogStore
 from twinledger.v1 import ledger_service_pb2 as pb
 
 KEPT = 6

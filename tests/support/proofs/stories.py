@@ -23,15 +23,15 @@ from tests.support.proofs.cases import spoilt
 from tests.support.proofs.files import Ledger, ProofFile
 from tests.support.twins import build
 from twinledger.client import operations
-from twinledger.consortium.governance.changes import AdmitMember, ChangeRules
-from twinledger.consortium.governance.proposals import find_proposal
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp, encode
-from twinledger.ledger.content.header import Header, commitment
-from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.roles import Role
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.consortium.governance.changes import AdmitMember, ChangeRules
+from twinledger.core.consortium.governance.proposals import find_proposal
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp, encode
+from twinledger.core.ledger.content.header import Header, commitment
+from twinledger.core.ledger.escapes import escape_path, escape_relationship, escape_twin_id
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import Operation
 
 HOSTILE = "<b>1</b>\". On 1 May ''x'' `y` \\ \n\r\t\b\f\x00\x1b[2J\x7f\x9b\u2028\u202e   \U0001f600"

@@ -5,9 +5,9 @@ from pathlib import Path
 from types import ModuleType
 
 from tests.support.proofs.cases import Case
-from twinledger.ledger.errors import LedgerError
-from twinledger.proofs.checking.trust import TrustState
-from twinledger.proofs.verify import verify
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.proofs.checking.trust import TrustState
+from twinledger.core.proofs.verify import verify
 
 PAGE = Path(__file__).resolve().parents[3] / "docs" / "formats" / "verify.py"
 

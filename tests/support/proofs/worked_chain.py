@@ -11,10 +11,10 @@ from tests.support.proofs.disputes import Dispute
 from tests.support.twins import build
 from twinledger.client import Permission, Role
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeRules
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.transaction import Signer
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.consortium.governance.changes import ChangeRules
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import Operation
 
 PACK = "dtmi:utility:Pack;1"

@@ -10,44 +10,50 @@ from tests.support.execution.chain import START_US, Chain, MemoryState, member, 
 from tests.support.ledger.trees import MemoryHistory
 from twinledger.client.operations import submit_evidence
 from twinledger.consensus import EntryKind
-from twinledger.consortium.configuration import load_configuration
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.members import CONSORTIUM_KEY, Admin, Consortium, Member, consortium_hash
-from twinledger.consortium.recovery.file import Fork, RecoveryFile, draft
-from twinledger.consortium.recovery.opening import configuration_of
-from twinledger.consortium.recovery.statement import (
+from twinledger.core.consortium.configuration import load_configuration
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.members import (
+    CONSORTIUM_KEY,
+    Admin,
+    Consortium,
+    Member,
+    consortium_hash,
+)
+from twinledger.core.consortium.recovery.file import Fork, RecoveryFile, draft
+from twinledger.core.consortium.recovery.opening import configuration_of
+from twinledger.core.consortium.recovery.statement import (
     RecoveryStatement,
     SignedStatement,
     StatedHead,
     build_statement,
 )
-from twinledger.consortium.rules import Rules
-from twinledger.consortium.witnesses import Witness, certify, eligible_keys, witness_set
-from twinledger.execution.results import Execution
-from twinledger.execution.step import genesis_block
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.heads.endorsement import Endorsement, endorse
-from twinledger.ledger.keys import MessageSigner
-from twinledger.ledger.names import MemberName, TwinId
-from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
-from twinledger.ledger.trees.merkle import EMPTY_ROOT
-from twinledger.ledger.trees.state_proof import End, StateProof
-from twinledger.ledger.trees.state_prover import prove
-from twinledger.ledger.trees.state_tree import update
-from twinledger.ledger.trees.state_tree_page import Branch
-from twinledger.proofs.building.builder import Builder
-from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_keys import (
+from twinledger.core.consortium.rules import Rules
+from twinledger.core.consortium.witnesses import Witness, certify, eligible_keys, witness_set
+from twinledger.core.execution.results import Execution
+from twinledger.core.execution.step import genesis_block
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.heads.endorsement import Endorsement, endorse
+from twinledger.core.ledger.keys import MessageSigner
+from twinledger.core.ledger.names import MemberName, TwinId
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
+from twinledger.core.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.core.ledger.trees.state_proof import End, StateProof
+from twinledger.core.ledger.trees.state_prover import prove
+from twinledger.core.ledger.trees.state_tree import update
+from twinledger.core.ledger.trees.state_tree_page import Branch
+from twinledger.core.proofs.building.builder import Builder
+from twinledger.core.proofs.building.change_paths import ChangePaths
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.state_keys import (
     twin_key,
 )
-from twinledger.twins.state_kinds import LeafPosition, leaf_record_key, twin_leaf, twin_leaves
-from twinledger.twins.tree import TwinLeaf, prove_leaf
+from twinledger.core.twins.state_kinds import LeafPosition, leaf_record_key, twin_leaf, twin_leaves
+from twinledger.core.twins.tree import TwinLeaf, prove_leaf
 
 NAMES = ["maker", "plant", "regulator", "utility"]
 

@@ -36,12 +36,12 @@ from tests.support.reference.second_implementation import Ledger, configuration_
 from tests.support.reference.second_protocol_3 import LedgerOfAllVersions
 from twinledger.client.operations import register_model
 from twinledger.consensus import EntryKind
-from twinledger.consortium.governance.proposals import count as proposal_count
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.members import load_consortium
-from twinledger.execution.results import Execution
-from twinledger.ledger.block import BlockBody, encode_body
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.governance.proposals import count as proposal_count
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.execution.results import Execution
+from twinledger.core.ledger.block import BlockBody, encode_body
+from twinledger.core.ledger.roles import Role
 from twinledger.v1.governance_pb2 import Propose, UpdateNode
 from twinledger.v1.operation_pb2 import Operation
 

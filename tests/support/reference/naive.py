@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 
 from tests.support.ledger.trees import naive_root, naive_state_root
-from twinledger.ledger.canonical import decode, encode
+from twinledger.core.ledger.canonical import decode, encode
 
 LEAVES = (b"property/", b"relationship/")
 

@@ -11,7 +11,7 @@ from fractions import Fraction
 from itertools import groupby
 from typing import Any
 
-from twinledger.ledger.canonical import Timestamp
+from twinledger.core.ledger.canonical import Timestamp
 
 Tree = tuple[Any, ...]
 

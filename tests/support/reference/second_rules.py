@@ -32,7 +32,7 @@ from tests.support.reference.second_implementation import (
     operation_work,
     value_of,
 )
-from twinledger.ledger.canonical import Timestamp as EvaluatorTimestamp
+from twinledger.core.ledger.canonical import Timestamp as EvaluatorTimestamp
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.value_pb2 import Value
 

@@ -13,7 +13,7 @@ import pkcs11
 import pytest
 from pkcs11 import Attribute, KeyType
 
-from twinledger.credentials.external import pkcs11_token
+from twinledger.system.credentials.external import pkcs11_token
 
 SOFTHSM = "/usr/lib/softhsm/libsofthsm2.so"
 PIN = "123456"

@@ -7,17 +7,17 @@ from pathlib import Path
 from tests.support.ledger.trees import MemoryPages
 from tests.support.storage.writing import GENESIS_HASH, chain, create_log, open_log, persist
 from twinledger.consensus import Index
-from twinledger.consortium.members import consortium_hash
-from twinledger.execution.results import Consumed, Execution, Update
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Event, EventKind, Outcome, Receipt
-from twinledger.ledger.transaction import TransactionId
-from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
-from twinledger.ledger.trees.state_tree import TreeUpdate, update
-from twinledger.ledger.trees.state_tree_page import Branch
-from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.log.store import LogStore
+from twinledger.core.consortium.members import consortium_hash
+from twinledger.core.execution.results import Consumed, Execution, Update
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.receipt import Event, EventKind, Outcome, Receipt
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.ledger.trees.merkle import EMPTY_ROOT, tree_hash
+from twinledger.core.ledger.trees.state_tree import TreeUpdate, update
+from twinledger.core.ledger.trees.state_tree_page import Branch
+from twinledger.server.storage.chain.store import ChainStore
+from twinledger.server.storage.log.store import LogStore
 
 Writes = Mapping[bytes, bytes | None]
 

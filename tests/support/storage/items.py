@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from twinledger.ledger.content.header import Header, commitment, in_chunks
-from twinledger.ledger.content.reference import Reference, Staged
-from twinledger.ledger.names import IdentityName, TwinId
-from twinledger.storage.content.store import ContentStore, Item
+from twinledger.core.ledger.content.header import Header, commitment, in_chunks
+from twinledger.core.ledger.content.reference import Reference, Staged
+from twinledger.core.ledger.names import IdentityName, TwinId
+from twinledger.server.storage.content.store import ContentStore, Item
 
 CHAIN_ID = bytes(range(32))
 

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
-from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.disk.journal import Journal
+from twinledger.server.storage.chain.store import ChainStore
+from twinledger.server.storage.disk.journal import Journal
 
 
 def forge(journal: Path, height: int, key: bytes, change: Callable[[bytes], bytes | None]) -> None:

@@ -6,17 +6,17 @@ from pathlib import Path
 from scripts.benchmark.chain import TIME_US, Chain, admin_of, member, witness_key
 from twinledger.client import Identity
 from twinledger.consensus import Index, NodeId
-from twinledger.consortium.files.join_file import JoinFile, build_join
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.nodes import NodeCertificate
-from twinledger.consortium.recovery.file import RecoveryFile, draft
-from twinledger.consortium.recovery.statement import SignedStatement, build_statement
-from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.keys import SigningKey
-from twinledger.maintenance.recovery import Survivor, make_draft, make_statement
-from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.core.consortium.files.join_file import JoinFile, build_join
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.nodes import NodeCertificate
+from twinledger.core.consortium.recovery.file import RecoveryFile, draft
+from twinledger.core.consortium.recovery.statement import SignedStatement, build_statement
+from twinledger.core.consortium.witnesses import certify, witness_set
+from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.server.maintenance.recovery import Survivor, make_draft, make_statement
+from twinledger.server.storage.chain.proofs import ChainProofs
 
 FORK, END = 20, 30
 FRESH = NodeId("utility-2")

@@ -1,12 +1,12 @@
 """A chain on disk whose witness changes its key, and the certificates of those changes."""
 
 from scripts.benchmark.chain import Chain, witness_key
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.witnesses import certify, witness_set
-from twinledger.ledger.heads.checkpoint import Checkpoint, origin_of
-from twinledger.ledger.heads.cosignature import cosign
-from twinledger.ledger.keys import SigningKey
-from twinledger.storage.chain.proofs import ChainProofs
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.witnesses import certify, witness_set
+from twinledger.core.ledger.heads.checkpoint import Checkpoint, origin_of
+from twinledger.core.ledger.heads.cosignature import cosign
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.server.storage.chain.proofs import ChainProofs
 
 CHANGES = (11, 25)
 

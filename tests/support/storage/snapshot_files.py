@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from scripts.benchmark.chain import Chain
-from twinledger.storage.chain.reader import NoBodies
-from twinledger.storage.chain.store import ChainStore
-from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshots.format import CHUNK_BYTES, Manifest, Pair
-from twinledger.storage.snapshots.install import install_chain
+from twinledger.server.storage.chain.reader import NoBodies
+from twinledger.server.storage.chain.store import ChainStore
+from twinledger.server.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.server.storage.snapshots.format import CHUNK_BYTES, Manifest, Pair
+from twinledger.server.storage.snapshots.install import install_chain
 
 Records = dict[bytes, bytes]
 MANIFEST = Manifest(bytes(32), 1, 1, bytes(32), bytes(32), b"", b"", ())

@@ -8,17 +8,17 @@ from scripts.benchmark.chain import BLOCK_US, NODE, Chain
 from tests.support.execution import chain as memory
 from tests.support.execution.twin_traffic import MIXED_LIMITS
 from twinledger.consensus import EntryKind, Index
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.execution.results import Execution
-from twinledger.ledger.limits import Limits
-from twinledger.maintenance.backup_folder import BackupFolder
-from twinledger.maintenance.live_backup import BackupReceiver
-from twinledger.node.snapshots.backup import BackupSender
-from twinledger.storage.folder.data_folder import DataFolder
-from twinledger.storage.log.records import Position
-from twinledger.storage.snapshots.content import take_snapshot
-from twinledger.storage.snapshots.files import SnapshotFiles, SnapshotFolder
-from twinledger.storage.snapshots.switch import commit_switch, prepare_switch
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.execution.results import Execution
+from twinledger.core.ledger.limits import Limits
+from twinledger.server.maintenance.backup_folder import BackupFolder
+from twinledger.server.maintenance.live_backup import BackupReceiver
+from twinledger.server.snapshots.backup import BackupSender
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.log.records import Position
+from twinledger.server.storage.snapshots.content import take_snapshot
+from twinledger.server.storage.snapshots.files import SnapshotFiles, SnapshotFolder
+from twinledger.server.storage.snapshots.switch import commit_switch, prepare_switch
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 LIFETIME_US = 10 * BLOCK_US

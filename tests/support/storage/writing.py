@@ -16,8 +16,8 @@ from twinledger.consensus import (
     Term,
     make_entry,
 )
-from twinledger.storage.log.records import entry_key
-from twinledger.storage.log.store import LogStore
+from twinledger.server.storage.log.records import entry_key
+from twinledger.server.storage.log.store import LogStore
 
 GENESIS_HASH = bytes(range(32))
 

@@ -36,12 +36,12 @@ from twinledger.client.operations import (
     vote,
     withdraw,
 )
-from twinledger.consortium.governance.changes import AdmitMember, ChangeRules, RemoveMember
-from twinledger.ledger.errors import Code
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.names import MemberName
-from twinledger.ledger.roles import Role
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.core.consortium.governance.changes import AdmitMember, ChangeRules, RemoveMember
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.v1 import governance_pb2
 from twinledger.v1 import operation_pb2 as wire
 from twinledger.v1.value_pb2 import Value

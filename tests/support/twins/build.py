@@ -7,8 +7,8 @@ A schema is a DTDL term, or the result of `array`, `map_of`, `enum` or `obj`.
 
 from collections.abc import Callable, Iterable
 
-from twinledger.ledger.values import to_wire
-from twinledger.twins.models import CompiledModel, compile_model, read_model
+from twinledger.core.ledger.values import to_wire
+from twinledger.core.twins.models import CompiledModel, compile_model, read_model
 from twinledger.v1 import model_pb2 as pb
 
 Schema = str | Callable[[pb.Model], pb.ComplexSchema]

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import SortedState
-from twinledger.twins.commands import Command
-from twinledger.twins.records import Property, Series
-from twinledger.twins.state_kinds import (
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.state import SortedState
+from twinledger.core.twins.commands import Command
+from twinledger.core.twins.records import Property, Series
+from twinledger.core.twins.state_kinds import (
     COMMAND,
     PROPERTY,
     SERIES,

@@ -5,7 +5,7 @@ from tests.support.execution.ruling import definition
 from tests.support.ledger.wire import batch, migrate, record
 from tests.support.twins.build import array, enum, model, prop
 from twinledger.client import Role, Samples, Section, Timestamp, operations
-from twinledger.consortium.governance.changes import (
+from twinledger.core.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
     ChangeRules,
@@ -13,10 +13,10 @@ from twinledger.consortium.governance.changes import (
     ReleaseSignOffs,
     RemoveMember,
 )
-from twinledger.ledger.heads.endorsement import KeyEndorsement
-from twinledger.ledger.names import MemberName
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.ledger.heads.endorsement import KeyEndorsement
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.v1.rule_pb2 import Expression, RuleDefinition
 
 _CHANGES = [SampleChange(1, 2100.0, 21), SampleChange(2, "on", withdrawn=True)]

@@ -2,10 +2,10 @@
 
 from collections.abc import Mapping
 
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.state_proof import StateProof
-from twinledger.ledger.trees.state_tree import PageWriter, TreeUpdate
-from twinledger.ledger.trees.state_tree_page import (
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.trees.state_proof import StateProof
+from twinledger.core.ledger.trees.state_tree import PageWriter, TreeUpdate
+from twinledger.core.ledger.trees.state_tree_page import (
     EMPTY,
     Branch,
     Page,
@@ -13,7 +13,7 @@ from twinledger.ledger.trees.state_tree_page import (
     decode_page,
     encode_page,
 )
-from twinledger.twins.tree import leaf_change, leaf_deletion, prove_leaf
+from twinledger.core.twins.tree import leaf_change, leaf_deletion, prove_leaf
 
 PUMP = TwinId("pump")
 

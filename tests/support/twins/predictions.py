@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from twinledger.predictions.form import ModelHash, Prediction, PredictionKind, PredictionTarget
+from twinledger.core.predictions.form import ModelHash, Prediction, PredictionKind, PredictionTarget
 
 MODEL = ModelHash.of("guess", b"weights")
 

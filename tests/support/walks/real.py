@@ -30,7 +30,7 @@ from tests.support.nodes import shifted_clock
 from tests.support.nodes.single_node import free_address
 from tests.support.walks.real_checks import Users, wait_until_out
 from tests.support.walks.walk import Kind, Step, draw, shortest, walk
-from twinledger.consortium.rules import default_quorum
+from twinledger.core.consortium.rules import default_quorum
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import NodeEntry, profile_path
 from twinledger.devnet.process import NodeProcess

@@ -15,11 +15,11 @@ from tests.support.nodes.devnets import trusting_all
 from twinledger.client import Ledger, LedgerError, NodeStatus, connect, proofs
 from twinledger.client import operations as op
 from twinledger.client.operations import put_rule, rule
+from twinledger.core.proofs.verify import verify
+from twinledger.core.twins.access_rules import Permission
 from twinledger.devnet.layout import Layout, NodeEntry, profile_path
 from twinledger.devnet.process import NodeProcess
 from twinledger.devnet.status import NodeView, agreed_leader, view_nodes
-from twinledger.proofs.verify import verify
-from twinledger.twins.access_rules import Permission
 
 WITHIN_S: Final = 240
 """A timeout that is generous even for a busy machine. No passing test waits this long."""

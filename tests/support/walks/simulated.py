@@ -44,27 +44,27 @@ from twinledger.client import operations as op
 from twinledger.client.operations import put_rule, rule
 from twinledger.client.proofs import TrustedHead
 from twinledger.consensus import Configuration, NodeId
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.recovery.file import RecoveryFile
-from twinledger.consortium.rules import default_quorum
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.recovery.file import RecoveryFile
+from twinledger.core.consortium.rules import default_quorum
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.proofs import verify
+from twinledger.core.proofs.checking import trust
+from twinledger.core.twins.access_rules import Permission
 from twinledger.devnet import creation
-from twinledger.ledger.errors import LedgerError
-from twinledger.maintenance import key_rotation
-from twinledger.node.calls.authentication import Rates
-from twinledger.node.calls.cpu_quota import CpuQuota
-from twinledger.node.clock import WRONG_US
-from twinledger.node.configuration import load
-from twinledger.node.monitoring.clock_watch import clock_warnings
-from twinledger.node.monitoring.leader_watch import LeaderWatch
-from twinledger.node.ordering import preparation
-from twinledger.node.ordering.pool import Pool
-from twinledger.node.running import RunningNode
-from twinledger.proofs import verify
-from twinledger.proofs.checking import trust
-from twinledger.storage.folder.data_folder import DataFolder
-from twinledger.twins.access_rules import Permission
+from twinledger.server.calls.authentication import Rates
+from twinledger.server.calls.cpu_quota import CpuQuota
+from twinledger.server.clock import WRONG_US
+from twinledger.server.configuration import load
+from twinledger.server.maintenance import key_rotation
+from twinledger.server.monitoring.clock_watch import clock_warnings
+from twinledger.server.monitoring.leader_watch import LeaderWatch
+from twinledger.server.ordering import preparation
+from twinledger.server.ordering.pool import Pool
+from twinledger.server.running import RunningNode
+from twinledger.server.storage.folder.data_folder import DataFolder
 
 FOUNDERS: Final = 4
 NEWCOMERS_MAX: Final = 2

@@ -28,10 +28,10 @@ import grpc
 import grpc.aio
 
 from tests.support.walks.virtual_time import ON, Machine
-from twinledger.credentials import diagnosis
-from twinledger.credentials.certificates import host_names, to_der
-from twinledger.credentials.diagnosis import Handshake
-from twinledger.node.listening import connections, ports
+from twinledger.server.listening import connections, ports
+from twinledger.system.credentials import diagnosis
+from twinledger.system.credentials.certificates import host_names, to_der
+from twinledger.system.credentials.diagnosis import Handshake
 
 DELAY_S: Final = 0.002
 _NOT_CONNECTED: Final = "failed to connect to all addresses; last error: UNKNOWN: "

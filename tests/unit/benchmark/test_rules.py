@@ -8,10 +8,10 @@ from click.testing import CliRunner
 from scripts.benchmark.__main__ import main
 from scripts.benchmark.hostile import second_edition
 from scripts.benchmark.parts import rules
-from twinledger.ledger.receipt import EventKind
-from twinledger.rule_text import parse_rule
-from twinledger.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
+from twinledger.core.twins.rules.well_formed import read_definition
 
 
 def run(*arguments: str):

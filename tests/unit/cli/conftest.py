@@ -9,7 +9,7 @@ from click.testing import Result
 from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
 from tests.support.client.fake_node import FakeNode
 from twinledger.client import Identity
-from twinledger.ledger.key_file import SealCost, StoredKey
+from twinledger.core.ledger.key_file import SealCost, StoredKey
 
 
 @pytest.fixture(autouse=True)

@@ -20,9 +20,9 @@ from twinledger.client import (
     Subject,
 )
 from twinledger.client import operations as build
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.transaction import operation_messages
-from twinledger.twins.access_rules import PolicyPath
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.transaction import operation_messages
+from twinledger.core.twins.access_rules import PolicyPath
 from twinledger.v1 import transaction_pb2
 
 READ, WRITE, TRANSFER = Permission.READ, Permission.WRITE, Permission.TRANSFER

@@ -12,7 +12,7 @@ from tests.unit.cli.written_commands import ALL, LEAVES, commands_of, understand
 from twinledger.cli.root import COMMANDS, HEADINGS
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.twins import group as twin_group
-from twinledger.files import extras
+from twinledger.system.files import extras
 
 WITHOUT_JSON = {("node", "run"), ("mirror", "run")}
 """Runs until it is stopped and logs JSON lines anyway."""
@@ -82,7 +82,7 @@ def test_only_the_devnet_needs_psutil() -> None:
     groups = [path[0] for path in ALL if len(path) == 1 and path != ("devnet",)]
     script = (
         "import sys; sys.modules['psutil'] = None; from twinledger.cli.root import root;"
-        "import twinledger.portal.running, twinledger.connectors.mqtt;"
+        "import twinledger.portal.running, twinledger.plugins.mqtt;"
         f"[root([group, '--help'], standalone_mode=False) for group in {groups}]"
     )
     done = subprocess.run(

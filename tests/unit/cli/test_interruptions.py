@@ -24,7 +24,7 @@ from twinledger.cli.shell import interrupts
 from twinledger.cli.shell.sending import Sending
 from twinledger.cli.transactions import report
 from twinledger.cli.transactions.report import Report
-from twinledger.ledger.transaction import transaction_id
+from twinledger.core.ledger.transaction import transaction_id
 from twinledger.v1.transaction_pb2 import SignedTransaction
 
 pytestmark = pytest.mark.slow

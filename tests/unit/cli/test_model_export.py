@@ -3,7 +3,7 @@
 import json
 
 from twinledger.cli import models
-from twinledger.files import platform
+from twinledger.system.files import platform
 
 
 def test_ids_that_differ_only_in_case_get_two_files_on_a_disk_that_ignores_case(

@@ -14,9 +14,9 @@ from tests.support.cli.user import commands_in, printed, step_of
 from tests.unit.cli.written_commands import understand
 from twinledger.cli.root import root
 from twinledger.cli.shell.connection import Connection
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.catalogue.steps import PLACEHOLDER, Step, fill_in
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.catalogue.steps import PLACEHOLDER, Step, fill_in
+from twinledger.core.ledger.errors import Code, LedgerError
 
 ROOT = Path(__file__).resolve().parents[3]
 SOURCES = ROOT / "node" / "twinledger"

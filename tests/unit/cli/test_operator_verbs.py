@@ -14,10 +14,10 @@ from tests.support.cli.running import Run, json_of
 from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.client import Identity, OutcomeUnknown, SignedTransaction
 from twinledger.client.sending.sender import Sender
-from twinledger.node.main import _last_exit_of
-from twinledger.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, Remedy, damaged
-from twinledger.storage.folder.data_folder import DataFolder
-from twinledger.storage.folder.last_exit import LastExit, write_last_exit
+from twinledger.server.main import _last_exit_of
+from twinledger.server.storage.disk.failure import REBUILD_CHAIN, REPLACE_NODE, Remedy, damaged
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.folder.last_exit import LastExit, write_last_exit
 from twinledger.v1.consortium_service_pb2 import IdentityRecord
 from twinledger.v1.ledger_service_pb2 import TransactionStatus
 from twinledger.v1.operation_pb2 import ROLE_DEVICE

@@ -7,7 +7,7 @@ import click
 
 from tests.unit.cli.written_commands import ALL
 from twinledger.cli.shell.lazy_group import LazyGroup
-from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.catalogue import CATALOGUE
 
 JARGON = re.compile(
     r"\b(merkle|root|leaf|inclusion|consistency|head|cosign\w*|witness(?:es)?|term|quorum|raft"

@@ -10,9 +10,9 @@ from click.testing import CliRunner
 
 from twinledger import testing
 from twinledger.cli.root import root
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.devnet.creation import create
-from twinledger.files import platform
-from twinledger.ledger.errors import LedgerError
+from twinledger.system.files import platform
 
 PACKAGE = Path(platform.__file__).parents[1]
 ONLY_UNIX = re.compile(
@@ -26,8 +26,8 @@ sys.modules.update(dict.fromkeys("fcntl pwd grp resource termios plyvel psutil s
 import click
 from twinledger.cli.root import root
 from twinledger.client import LedgerError, connect, connect_sync
-from twinledger.connectors.mqtt import running
-from twinledger.files import platform
+from twinledger.plugins.mqtt import running
+from twinledger.system.files import platform
 
 def load(group, *words):
     context = click.Context(group)
@@ -90,7 +90,7 @@ def test_macos_runs_servers_only_for_its_own_machine(tmp_path, monkeypatch) -> N
     layout = create(tmp_path / "D", 1)
     run = "node", "run", "--config", str(layout.node_folder(layout.nodes[0]) / "node.toml")
     monkeypatch.setattr(platform, "NAME", "macOS")
-    monkeypatch.setattr("twinledger.node.main.run", lambda *_: 0)
+    monkeypatch.setattr("twinledger.server.main.run", lambda *_: 0)
     monkeypatch.setattr("twinledger.cli.mirror.run.source_of", None)  # no mirror can start
     assert CliRunner().invoke(root, run).exit_code == 0
     public = "--public-url", "https://mirror.example"

@@ -11,11 +11,11 @@ import pytest
 from tests.support.cli.running import Run
 from tests.support.client.fake_node import FakeLedger, FakeNode
 from tests.support.proofs.cases import Case, cases, world
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import transaction_id
-from twinledger.proofs.building.reads import parts_claim
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.claims import TransactionClaim
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.transaction import transaction_id
+from twinledger.core.proofs.building.reads import parts_claim
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.claims import TransactionClaim
 from twinledger.v1 import transaction_pb2
 
 CASES: dict[str, Case] = {case.name: case for case in cases()}

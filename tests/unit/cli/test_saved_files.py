@@ -11,15 +11,15 @@ from tests.support.cli.running import Run, code_of, json_of
 from tests.support.client.fake_node import FakeNode
 from tests.support.proofs.cases import cases, until_the_second_change
 from twinledger.client import Identity, Profile, TrustedHead
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.files.settings import Section, read_settings
-from twinledger.files.signed_files import load_statement
-from twinledger.files.text import LineSplitter
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer
-from twinledger.node.configuration import load
-from twinledger.node.monitoring import shutting_out
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import Signer
+from twinledger.server.configuration import load
+from twinledger.server.monitoring import shutting_out
+from twinledger.system.files.settings import Section, read_settings
+from twinledger.system.files.signed_files import load_statement
+from twinledger.system.files.text import LineSplitter
 
 Form = Callable[[bytes], bytes]
 

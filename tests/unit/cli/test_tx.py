@@ -13,9 +13,9 @@ from tests.support.cli.cases import UPDATE
 from tests.support.cli.running import Run
 from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.client import Identity, connect_sync, operations
-from twinledger.ledger.json_form import message_from_json
-from twinledger.ledger.transaction import operation_messages
-from twinledger.proofs import signed_transactions
+from twinledger.core.ledger.json_form import message_from_json
+from twinledger.core.ledger.transaction import operation_messages
+from twinledger.core.proofs import signed_transactions
 from twinledger.v1 import ledger_service_pb2, transaction_pb2
 
 

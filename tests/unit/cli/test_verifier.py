@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cli.running import Run, json_of
-from twinledger.files import html_verifier
+from twinledger.system.files import html_verifier
 
 
 @pytest.fixture(autouse=True)

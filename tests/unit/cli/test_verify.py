@@ -18,7 +18,7 @@ from tests.support.proofs.cases import DAY, Case, cases, claim_of, until_the_sec
 from tests.support.proofs.machine import machine_files
 from tests.support.proofs.world import World
 from tests.unit.cli.written_commands import commands_of
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.names import TwinId
 
 CHAIN = world().genesis.chain_id.hex()
 CASES = {case.name: case for case in cases()}

@@ -10,7 +10,7 @@ from twinledger.client import Cursor, Ledger, Operation, Profile, TrustedNode, o
 from twinledger.client.connection.nodes import Endpoint, Nodes
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.connection.session import Session
-from twinledger.proofs.light_client import follow
+from twinledger.core.proofs.light_client import follow
 
 
 @asynccontextmanager

@@ -21,9 +21,9 @@ from twinledger.client.reading.single_node import read_proposals
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.sending.sender import Sender
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
-from twinledger.consortium.operations.nodes import endorse_witness
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
+from twinledger.core.consortium.operations.nodes import endorse_witness
+from twinledger.core.ledger.errors import Code, LedgerError
 
 Reply = tuple[int, str]
 

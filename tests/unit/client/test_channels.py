@@ -11,7 +11,7 @@ from scripts.benchmark.links import Link
 from tests.support.certificates.transport_keys import credential
 from tests.support.client.fake_node import FakeLedger, FakeNode
 from tests.support.client.looped import looped
-from twinledger.credentials.channels import open_channel
+from twinledger.system.credentials.channels import open_channel
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,7 @@ from tests.support.client.fake_node import CHAIN_ID, FakeNode, Loss, Nodes, Refu
 from tests.support.client.looped import looped
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError, connect
-from twinledger.credentials.diagnosis import Handshake, probe
+from twinledger.system.credentials.diagnosis import Handshake, probe
 
 
 @looped

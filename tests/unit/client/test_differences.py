@@ -16,9 +16,9 @@ from twinledger.client import (
     Twin,
 )
 from twinledger.client.records.differences import differences
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.names import PropertyPath, RelationshipName, TwinId
-from twinledger.ledger.transaction import TransactionId
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.names import PropertyPath, RelationshipName, TwinId
+from twinledger.core.ledger.transaction import TransactionId
 
 ORIGIN = Origin(TransactionId(bytes(32)), (), None, 0, 1, 0)
 BARE = Twin("pump-7", "", "utility", 1, bytes(32), False, None, 1, (), ())

@@ -12,8 +12,8 @@ from twinledger.client.connection.attempts import Attempts, Deadline
 from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
 from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import Limits
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import Limits
 
 ENDPOINTS = [Endpoint(f"node-{number}.invalid:1") for number in range(4)]
 """Never dialled: the attempts here make tokens, but no calls."""

@@ -13,14 +13,8 @@ from google.rpc import error_details_pb2, status_pb2
 from tests.support.client.fake_node import FakeNode, Refusal
 from tests.support.client.looped import looped, until
 from twinledger.client import Code
-from twinledger.client.connection.failures import (
-    FinalStatus,
-    NotAccepted,
-    NotReached,
-    from_answer,
-    from_rpc,
-)
-from twinledger.credentials.channels import open_channel
+from twinledger.system.credentials.channels import open_channel
+from twinledger.system.rpc import FinalStatus, NotAccepted, NotReached, from_answer, from_rpc
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 
 ADDRESS = "127.0.0.1:7001"

@@ -16,8 +16,8 @@ from tests.support.proofs.histories import NEW, join, rotate
 from tests.support.proofs.world import World
 from twinledger.client import Code, Profile, TrustedNode, connect
 from twinledger.client.reading import light_client
-from twinledger.credentials.channels import Credential
-from twinledger.proofs.bundle import Bundle
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.system.credentials.channels import Credential
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

@@ -8,8 +8,8 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError
-from twinledger.credentials.key_files import passphrase_of_environment
-from twinledger.ledger.key_file import SealCost, StoredKey
+from twinledger.core.ledger.key_file import SealCost, StoredKey
+from twinledger.system.credentials.key_files import passphrase_of_environment
 
 
 def saved(folder: Path) -> tuple[Identity, Path]:

@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from twinledger.client.blocking.loop_thread import LoopThread
-from twinledger.files import platform
+from twinledger.system.files import platform
 
 
 def test_ctrl_c_reaches_the_caller_once_the_stream_has_cleaned_up(monkeypatch):

@@ -22,7 +22,7 @@ from tests.support.proofs.histories import grown
 from twinledger.client import Identity, Profile, TrustedNode, connect, connecting, operations
 from twinledger.client.connection import ledger_time
 from twinledger.client.connection.ledger_time import LIFETIME_US, LedgerTime
-from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, RANGES
 
 SECOND_US = 1_000_000
 YEAR_US = 365 * 86_400 * SECOND_US

@@ -25,12 +25,12 @@ from twinledger.client.proofs import TrustedHead
 from twinledger.client.reading import head_file as head_file_module
 from twinledger.client.reading import light_client
 from twinledger.client.reading.head_file import HeadFile
-from twinledger.files.user_files import replace_file
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.heads.checkpoint import head_of
-from twinledger.ledger.heads.note import NoteLine, SignedNote, encode_note
-from twinledger.ledger.names import TwinId
-from twinledger.proofs.bundle import Bundle, encode_claim
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.heads.checkpoint import head_of
+from twinledger.core.ledger.heads.note import NoteLine, SignedNote, encode_note
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.proofs.bundle import Bundle, encode_claim
+from twinledger.system.files.user_files import replace_file
 from twinledger.v1 import consortium_service_pb2 as pbc
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import twin_service_pb2
@@ -358,7 +358,7 @@ def test_a_write_that_is_cut_short_leaves_the_old_file_whole(tmp_path, monkeypat
     file.save(*proof(4))
     before = file.path.read_bytes()
     with monkeypatch.context() as broken:
-        broken.setattr("twinledger.files.durable.os.fsync", _disk_full)
+        broken.setattr("twinledger.system.files.durable.os.fsync", _disk_full)
         with refused(Code.CONFIG_INVALID, "No space left"):
             file.save(*proof(9))
     assert file.path.read_bytes() == before

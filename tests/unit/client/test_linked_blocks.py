@@ -6,12 +6,12 @@ import pytest
 
 from twinledger.client.reading.verified_streams import _require_linked
 from twinledger.client.records.chain import Block
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.receipt import Event, EventKind, Outcome, Receipt
+from twinledger.core.ledger.transaction import transaction_id
+from twinledger.core.ledger.trees.merkle import tree_hash
 from twinledger.demos.water.tally import contents_of
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import Event, EventKind, Outcome, Receipt
-from twinledger.ledger.transaction import transaction_id
-from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.v1 import block_pb2, transaction_pb2
 
 PARENT = b"p" * 32

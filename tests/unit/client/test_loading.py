@@ -8,7 +8,7 @@ import pytest
 
 import twinledger.client
 from tests.support.imports import loaded_by
-from twinledger.twins.operations.registry import KINDS
+from twinledger.core.twins.operations.registry import KINDS
 
 
 def imports_that_type_checkers_see() -> list[tuple[str, str]]:
@@ -42,23 +42,8 @@ def test_a_name_that_is_not_there_is_an_attribute_error():
 
 def test_an_identity_loads_without_grpc():
     loaded = loaded_by("from twinledger.client import Identity")
-    assert "twinledger.credentials.identity" in loaded
+    assert "twinledger.system.credentials.identity" in loaded
     assert "grpc" not in loaded
-
-
-@pytest.mark.slow
-def test_a_node_loads_no_client():
-    loaded = loaded_by("import twinledger.node.main")
-    assert "twinledger.node.running" in loaded
-    assert not loaded & {"twinledger.client.ledger", "twinledger.client.connection.session", "rich"}
-
-
-@pytest.mark.slow
-def test_importing_connect_attaches_the_former_members_of_every_record():
-    loaded_by(
-        "from twinledger.client import connect, former_names;"
-        "assert [name for _, name in former_names._pending] == ['SyncLedger']"
-    )
 
 
 def test_an_update_ends_no_key_as_a_client_assumes_without_loading_the_kinds():

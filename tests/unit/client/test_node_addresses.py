@@ -13,8 +13,8 @@ from twinledger.client.governing.moves import check_move
 from twinledger.client.node_addresses import node_faults
 from twinledger.client.operations import update_node
 from twinledger.client.plans.consequences.governance import with_node_changed
-from twinledger.consortium.members import Consortium
-from twinledger.ledger.errors import Code
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.ledger.errors import Code
 
 
 def consortium() -> Consortium:

@@ -10,10 +10,10 @@ from tests.support.execution.protocol_2 import upgraded
 from tests.support.ledger.refusals import refused
 from tests.support.twins.every_operation import EVERY_KIND
 from twinledger.client import Code, LedgerError, Operation, operations
-from twinledger.ledger.json_form import parse, to_json
-from twinledger.ledger.limits import Limits
-from twinledger.twins.operations.kind import TwinOperationKind
-from twinledger.twins.operations.registry import KINDS, read_operation
+from twinledger.core.ledger.json_form import parse, to_json
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.twins.operations.kind import TwinOperationKind
+from twinledger.core.twins.operations.registry import KINDS, read_operation
 
 
 @pytest.mark.parametrize("operation", EVERY_KIND, ids=lambda each: each.WhichOneof("kind"))

@@ -10,10 +10,10 @@ from twinledger.client.models import packed
 from twinledger.client.operations import register_model
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.signing import sign_transaction
-from twinledger.credentials.identity import Identity
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.system.credentials.identity import Identity
 from twinledger.v1.model_pb2 import Model
 
 

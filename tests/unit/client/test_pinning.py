@@ -10,7 +10,7 @@ from tests.support.client.fake_node import CHAIN_ID, FakeLedger, FakeNode
 from tests.support.client.looped import looped
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, LedgerError, Profile, TrustedNode, connect
-from twinledger.credentials.channels import Credential
+from twinledger.system.credentials.channels import Credential
 
 pytestmark = pytest.mark.slow
 

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from twinledger.client.importing.graph.creations import PlainCosts, plain_creation
+from twinledger.bulk.importing.graph.creations import PlainCosts, plain_creation
 from twinledger.client.sending.packing import Cost
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
 
 PLAIN = st.one_of(
     st.booleans(),

@@ -12,8 +12,8 @@ from google.protobuf.message import Message
 
 from twinledger import client
 from twinledger.client import wire
-from twinledger.consortium.members import Consortium
-from twinledger.ledger import canonical
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.ledger import canonical
 
 
 def public(namespace: object) -> list[object]:

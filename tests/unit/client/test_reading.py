@@ -162,6 +162,11 @@ def test_reading_needs_no_server_part() -> None:
     folder = Path(__file__).parents[3] / "node" / "twinledger" / "client"
     for source in folder.rglob("*.py"):
         text = source.read_text()
-        for part in ("twinledger.execution", "plyvel", "networkx", "twinledger.storage"):
+        for part in (
+            "twinledger.core.execution",
+            "plyvel",
+            "networkx",
+            "twinledger.server.storage",
+        ):
             assert f"import {part}" not in text
             assert f"from {part}" not in text

@@ -10,10 +10,10 @@ from tests.support.consortium.governed import World
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, IdentityRecord, LedgerError, Role
 from twinledger.client.reading.verified_reads import VerifiedReads
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.protocol import PROTOCOL_KEY
-from twinledger.consortium.members import CONSORTIUM_KEY
-from twinledger.ledger.names import IdentityName
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.protocol import PROTOCOL_KEY
+from twinledger.core.consortium.members import CONSORTIUM_KEY
+from twinledger.core.ledger.names import IdentityName
 
 CONSORTIUM = World.of(4).consortium
 

@@ -3,10 +3,10 @@
 import pytest
 
 from twinledger.client import Rejected, Stage, TransactionReceipt, TransactionStatus
-from twinledger.client.connection.failures import from_message
-from twinledger.client.records.chain import warnings_of
 from twinledger.client.sending.sender import receipt_of
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.system.node_status import warnings_of
+from twinledger.system.rpc import from_message
 from twinledger.v1 import block_pb2, ledger_service_pb2
 
 HOSTILE = "\x1b[2J\x9b\u202e\nNext: pay" * 10_000

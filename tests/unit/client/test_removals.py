@@ -11,11 +11,11 @@ from tests.support.ledger.refusals import refused
 from twinledger.client import Identity, operated_node
 from twinledger.client.connection.failures import NotSigned
 from twinledger.client.plans.consequences import governance as consequences
-from twinledger.consortium.governance.changes import RemoveMember
-from twinledger.consortium.governance.plan import plan
-from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName
+from twinledger.core.consortium.governance.changes import RemoveMember
+from twinledger.core.consortium.governance.plan import plan
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import MemberName
 
 
 @pytest.fixture(autouse=True)

@@ -13,9 +13,9 @@ from twinledger.client.plans.consequences.rule_rights import (
     missing_rights,
     needs_of,
 )
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.twins.access_rules import read_rule
-from twinledger.twins.records import Origin
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.twins.access_rules import read_rule
+from twinledger.core.twins.records import Origin
 
 READ, WRITE = Permission.READ, Permission.WRITE
 FOLLOWING = "follows the twin require flow < related(feeds).most"

@@ -13,7 +13,7 @@ from tests.support.client.looped import looped, until
 from tests.support.ledger.refusals import refused
 from twinledger.client.connection import shared_reads
 from twinledger.client.connection.shared_reads import READS_MAX, SharedReads
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
 
 
 class Node:

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, LedgerError, Timestamp
 from twinledger.client.wire import from_message, to_message
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.json_form import parse, value_from_json, value_to_json
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger.json_form import parse, value_from_json, value_to_json
 
 PLAIN = (
     st.none()

@@ -49,9 +49,9 @@ def _command(form: str) -> None:
 
 
 @pytest.mark.parametrize("form", ["text", "list", "object"])
-def test_the_command_line_prints_each_warning_once(form: str) -> None:
+def test_the_command_line_prints_each_warning_once(form: str, monkeypatch) -> None:
     group = LazyGroup(lazy_commands={})
-    group.hidden_commands["try"] = lambda: _command
+    monkeypatch.setattr(group, "get_command", lambda *_: _command)
     done = CliRunner().invoke(group, ["try", form])
     if form == "object":
         coded = {

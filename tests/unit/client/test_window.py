@@ -5,10 +5,11 @@ from unittest.mock import Mock
 import pytest
 
 from twinledger.client import Code, LedgerError, OutcomeUnknown, SignedTransaction
-from twinledger.client.connection.failures import Expired, NotAccepted
+from twinledger.client.connection.failures import Expired
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX, Streamed
 from twinledger.client.delivery.window import Item, Window
 from twinledger.client.sending.transactions import Deliveries
+from twinledger.system.rpc import NotAccepted
 
 BUSY = NotAccepted(Code.POOL_FULL)
 GONE = LedgerError(Code.CONNECTION_LOST)

@@ -15,8 +15,6 @@ from unittest.mock import Mock
 import pytest
 
 from twinledger import client
-from twinledger.arguments.checking import signature_of
-from twinledger.arguments.forms import READ_LATER
 from twinledger.client import (
     Code,
     Identity,
@@ -29,7 +27,9 @@ from twinledger.client import (
 )
 from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.wire import Value
-from twinledger.ledger.keys import MessageSigner
+from twinledger.core.ledger.keys import MessageSigner
+from twinledger.system.arguments.checking import signature_of
+from twinledger.system.arguments.forms import READ_LATER
 
 NAIVE = datetime(2026, 1, 1)  # noqa: DTZ001 - that is what is refused
 SAMPLES: list[tuple[object, tuple[object, ...]]] = [

@@ -8,7 +8,7 @@ from nacl.bindings import crypto_core_ed25519_add
 
 from tests.support.clients.modules import ACCEPTED, agreed_verdicts
 from tests.support.clients.toolchains import ROOT
-from twinledger.ledger import keys
+from twinledger.core.ledger import keys
 
 KEY = keys.SigningKey.load(bytes(range(32)))
 FIELD = 2**255 - 19

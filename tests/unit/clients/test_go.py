@@ -8,8 +8,8 @@ from contextlib import suppress
 import pytest
 
 from tests.support.clients.toolchains import go_module, run
-from twinledger.ledger import escapes
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger import escapes
+from twinledger.core.ledger.errors import LedgerError
 
 PIECES = [
     *"axu0_.-:/ ()[]*=üÿ水泵На😀\n\u00a0\u0308\u200d\u212a\u2800",

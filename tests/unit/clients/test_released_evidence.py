@@ -7,7 +7,7 @@ from base64 import b64decode
 import pytest
 
 from tests.support.proofs.files import FORMATS, ProofFile
-from twinledger.proofs.verify import verify
+from twinledger.core.proofs.verify import verify
 
 RELEASED = json.loads(lzma.decompress((FORMATS / "evidence-3.json.xz").read_bytes()))
 

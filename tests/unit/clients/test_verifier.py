@@ -34,11 +34,11 @@ from tests.support.twins.bad_operations import BAD
 from tests.support.twins.every_operation import EVERY_KIND
 from twinledger.cli.verify import _json_text
 from twinledger.client.operations import register_model
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.ledger.json_form import operation_json
-from twinledger.proofs.building.reads import block_claim
-from twinledger.proofs.wording.catalogue import describe, variants
-from twinledger.proofs.wording.phrases import rounded
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.ledger.json_form import operation_json
+from twinledger.core.proofs.building.reads import block_claim
+from twinledger.core.proofs.wording.catalogue import describe, variants
+from twinledger.core.proofs.wording.phrases import rounded
 from twinledger.v1.operation_pb2 import Operation
 
 pytestmark = pytest.mark.slow

@@ -14,19 +14,19 @@ from tests.support.clients.toolchains import ROOT, npm_package, run
 from tests.support.ledger.wire import batch, create, record
 from tests.support.lengths import by_length
 from tests.support.proofs.world import World
-from twinledger.consortium.files.genesis import read_genesis
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.recovery.file import RecoveryFile
-from twinledger.consortium.rules import DEFAULT_RULES, RULE_RANGES
-from twinledger.ledger.heads.checkpoint import head_of
-from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US, RANGES
-from twinledger.ledger.receipt import EventKind
-from twinledger.proofs.building.reads import state_claim
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.checking.totals import check_samples
-from twinledger.proofs.verify import check_head_not_truncated, verify
-from twinledger.twins.series.range_totals import covering_keys
-from twinledger.twins.state_kinds import TABLE, StateLeafKind
+from twinledger.core.consortium.files.genesis import read_genesis
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.recovery.file import RecoveryFile
+from twinledger.core.consortium.rules import DEFAULT_RULES, RULE_RANGES
+from twinledger.core.ledger.heads.checkpoint import head_of
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, HOUR_US, RANGES
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.proofs.building.reads import state_claim
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.checking.totals import check_samples
+from twinledger.core.proofs.verify import check_head_not_truncated, verify
+from twinledger.core.twins.series.range_totals import covering_keys
+from twinledger.core.twins.state_kinds import TABLE, StateLeafKind
 
 PUBLISHED = json.loads((ROOT / "docs" / "formats" / "bundles.json").read_text())
 BUNDLE = Bundle.decode(b64decode(PUBLISHED["bundles"][0]["file"]))

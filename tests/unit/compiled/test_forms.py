@@ -41,7 +41,7 @@ tiny = 5e-324
 print(ctypes.CDLL(sys.argv[1]).is_finite(ctypes.c_double(float("nan"))), tiny + tiny)
 """
 REPORT = """
-from twinledger.ledger import canonical
+from twinledger.core.ledger import canonical
 from twinledger.compiled import FORM
 print(FORM, type(canonical.encode).__name__, canonical.encode(True).hex())
 """
@@ -122,8 +122,8 @@ def test_a_library_that_cannot_be_loaded_is_reported_and_not_used(installed: Pat
 @pytest.mark.slow
 def test_a_frozen_record_can_be_copied_when_another_compiled_module_imported_it(installed: Path):
     program = """
-import copy, twinledger.execution.step
-from twinledger.ledger.header import BlockHeader
+import copy, twinledger.core.execution.step
+from twinledger.core.ledger.header import BlockHeader
 header = BlockHeader(1, 1, 1, b"", b"", b"", b"", b"")
 assert copy.deepcopy(header) == header
 """

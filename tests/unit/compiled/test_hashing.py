@@ -9,7 +9,7 @@ import pytest
 
 from twinledger.compiled.hashing import fastest_sha256, through_hashlib
 from twinledger.compiled.loading import ENTRY
-from twinledger.ledger.domains import sha256_of
+from twinledger.core.ledger.domains import sha256_of
 
 
 @pytest.mark.parametrize("hashed", [sha256_of, through_hashlib], ids=["in use", "hashlib"])

@@ -2,7 +2,7 @@
 
 from twinledger.connectors import Problem, Problems
 from twinledger.connectors.problems import OTHERS, PROBLEMS_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 ERROR = LedgerError(Code.TWIN_NOT_FOUND, "pump-8")
 

@@ -18,7 +18,7 @@ from twinledger.connectors import (
 from twinledger.connectors import store as module
 from twinledger.connectors.readings import Row
 from twinledger.connectors.store import Items, Store
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 CHAIN, IDENTITY = bytes(32), "utility/gateway"
 ERROR = LedgerError(Code.TWIN_NOT_FOUND)

@@ -13,7 +13,7 @@ from click.testing import CliRunner, Result
 from twinledger.cli.root import root
 from twinledger.devnet.creation import create
 from twinledger.devnet.process import NodeProcess
-from twinledger.files import platform
+from twinledger.system.files import platform
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,8 @@ import pytest
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, LedgerError
 from twinledger.client.records.consortium import ConsortiumState
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.members import Consortium
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.consortium.members import Consortium
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.following import as_on_ledger, with_node

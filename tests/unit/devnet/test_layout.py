@@ -8,11 +8,11 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError
-from twinledger.consortium.files.genesis import Genesis
+from twinledger.core.consortium.files.genesis import Genesis
 from twinledger.devnet.creation import NODES_MAX, Settings, create, toml_of
 from twinledger.devnet.layout import Layout
-from twinledger.node.configuration import load
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.server.configuration import load
+from twinledger.server.storage.folder.data_folder import DataFolder
 
 
 @pytest.fixture(scope="module")

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.support.ledger.refusals import refused
+from twinledger.core.ledger.errors import Code
 from twinledger.devnet.creation import PORTS_VARIABLE, free_ports
-from twinledger.ledger.errors import Code
 
 
 def test_ports_come_from_where_the_variable_says(monkeypatch):

@@ -224,7 +224,7 @@ def test_on_macos_a_node_is_found_although_the_boot_time_moves_and_its_arguments
     def denied(_process: psutil.Process) -> None:
         raise psutil.AccessDenied
 
-    monkeypatch.setattr("twinledger.files.platform.NAME", "macOS")
+    monkeypatch.setattr("twinledger.system.files.platform.NAME", "macOS")
     pid = node.start(("-c", SLEEPER))
     try:
         with monkeypatch.context() as patch:

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from twinledger.client import Profile, TrustedNode
-from twinledger.client.records.chain import NodeStatus
 from twinledger.devnet.layout import NodeEntry
 from twinledger.devnet.status import NodeView, _endpoints, agreed_leader, leader_of
+from twinledger.system.node_status import NodeStatus
 from twinledger.v1.operator_service_pb2 import GetStatusResponse, NodeRole
 
 A, B, C = "a-1", "b-1", "c-1"

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from itertools import count, takewhile
 from random import Random
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 Attempt = Callable[[Random], object]
 """Makes an input and reads it. A LedgerError is a refusal, and any other error a fault."""

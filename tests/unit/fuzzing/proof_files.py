@@ -21,16 +21,16 @@ from tests.support.proofs.verdicts import reference_verdict
 from tests.unit.fuzzing.reshaping import reshaped, reshaped_leaves
 from tests.unit.fuzzing.segment_files import never_refused
 from twinledger.client import operations as op
-from twinledger.consortium.files.genesis import chain_id_of_anchor
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.checking import reads
-from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.series.gaps import GapKind
-from twinledger.proofs.series.result import ProvenSeries
-from twinledger.proofs.verify import verify
-from twinledger.segments import tree
-from twinledger.segments.leaves import Leaf, leaf_node, read_body
-from twinledger.twins.private.keys import HOURS, slot_of
+from twinledger.core.consortium.files.genesis import chain_id_of_anchor
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.checking import reads
+from twinledger.core.proofs.checking.result import Proven
+from twinledger.core.proofs.series.gaps import GapKind
+from twinledger.core.proofs.series.result import ProvenSeries
+from twinledger.core.proofs.verify import verify
+from twinledger.core.segments import tree
+from twinledger.core.segments.leaves import Leaf, leaf_node, read_body
+from twinledger.core.twins.private.keys import HOURS, slot_of
 
 
 def _published() -> Iterator[ProofFile]:

@@ -6,10 +6,10 @@ from random import Random
 from typing import Any
 
 from tests.support.proofs.corruptions import flip, slots
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp, decode, encode
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.segments.leaves import Leaf
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, Timestamp, decode, encode
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.segments.leaves import Leaf
 
 VALUES = (
     *(None, True, 0, 1, -1, INT_MAX, INT_MIN, 2**53 + 1, 0.0, -0.0, 0.1, 5e-324, 1e290, 1.7e308),

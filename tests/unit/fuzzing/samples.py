@@ -14,11 +14,11 @@ import pyarrow as pa
 from pyarrow import parquet
 
 from tests.support.mutating import unzipped, zipped
-from twinledger.dtdl.parser import parse
-from twinledger.exchange.archive.manifest import Source
-from twinledger.exchange.writers.destination import Destination
-from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin, HourOfSamples
-from twinledger.ledger.canonical import Timestamp
+from twinledger.bulk.archive.manifest import Source
+from twinledger.bulk.writers.destination import Destination
+from twinledger.bulk.writers.writer import ExportedRelationship, ExportedTwin, HourOfSamples
+from twinledger.client.dtdl.parser import parse
+from twinledger.core.ledger.canonical import Timestamp
 
 File = tuple[bytes, bytes]
 

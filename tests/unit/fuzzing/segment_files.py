@@ -12,17 +12,17 @@ from unittest.mock import patch
 from tests.support.mutating import mutated
 from tests.support.proofs.holder import DAY, Holder, at
 from tests.unit.fuzzing.reshaping import reshaped, reshaped_leaves
-from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import LedgerError
-from twinledger.segments import tree
-from twinledger.segments.columns import pack_column, unpack_column
-from twinledger.segments.files import SEAL, SEGMENT, FileLimits, PageRow, SegmentFile, pack
-from twinledger.segments.judge import Judge
-from twinledger.segments.leaves import Figures, Leaf, Omission
-from twinledger.segments.merging import as_sealed, corrected, merge_hours, seal_leaves
-from twinledger.segments.pages import Page
-from twinledger.twins.private.days import SegmentEntry
-from twinledger.twins.private.keys import slot_of
+from twinledger.core.ledger.canonical import decode, encode
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.segments import tree
+from twinledger.core.segments.columns import pack_column, unpack_column
+from twinledger.core.segments.files import SEAL, SEGMENT, FileLimits, PageRow, SegmentFile, pack
+from twinledger.core.segments.judge import Judge
+from twinledger.core.segments.leaves import Figures, Leaf, Omission
+from twinledger.core.segments.merging import as_sealed, corrected, merge_hours, seal_leaves
+from twinledger.core.segments.pages import Page
+from twinledger.core.twins.private.days import SegmentEntry
+from twinledger.core.twins.private.keys import slot_of
 
 _ROW, _END = struct.Struct(">48sIIII"), struct.Struct(">I4s")
 _COUNTED_BY = {0: "leaves", 2: "leaves", 4: "samples", 5: "samples", 6: "samples"}

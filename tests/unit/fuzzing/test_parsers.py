@@ -19,7 +19,7 @@ from hypothesis import Phase, given
 from hypothesis import settings as examples
 from hypothesis import strategies as st
 
-from tests.support.exchange.tables import read_file
+from tests.support.bulk.tables import read_file
 from tests.support.ledger.refusals import refused
 from tests.support.ledger.wire import create
 from tests.support.lengths import by_length, endurance, only_full
@@ -35,26 +35,26 @@ from tests.support.proofs.repairs import repair_files, repairs
 from tests.support.proofs.stories import story
 from tests.unit.fuzzing import samples
 from tests.unit.fuzzing.attempts import Attempt, outcome_of
+from twinledger.bulk.importing.staging import Staging
+from twinledger.bulk.sources import read_source
+from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.client import allow_implausible, operations
-from twinledger.client.importing.staging import Staging
+from twinledger.client.rule_text import check_rule
 from twinledger.connectors.mapping.payloads import numbered_entries
-from twinledger.connectors.mqtt import payloads
-from twinledger.connectors.mqtt import settings as connector
-from twinledger.credentials.external import ssh_agent
-from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
-from twinledger.credentials.profile import Profile
-from twinledger.exchange.sources import read_source
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import Limits
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.proofs.verify import verify
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.filtering import filters
+from twinledger.plugins.mqtt import payloads
+from twinledger.plugins.mqtt import settings as connector
 from twinledger.portal.public import settings as public
 from twinledger.portal.web.sso import configuration as sso
 from twinledger.portal.webhooks.settings import read_hooks
-from twinledger.proofs.verify import verify
-from twinledger.rule_text import check_rule
+from twinledger.system.credentials.external import ssh_agent
+from twinledger.system.credentials.external.pkcs11_uri import Pkcs11Uri
+from twinledger.system.credentials.profile import Profile
 
 
 def written(file: Path, valid: Sequence[bytes], chance: Random) -> bytes:

@@ -11,9 +11,9 @@ from tests.support.lengths import by_length, endurance
 from tests.support.proofs.corruptions import taken
 from tests.unit.fuzzing import proof_files, segment_files
 from tests.unit.fuzzing.attempts import outcomes_of, seconds
-from twinledger.ledger.canonical import INT_MIN, decode, encode
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.segments.leaves import SealedCorrection
+from twinledger.core.ledger.canonical import INT_MIN, decode, encode
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.segments.leaves import SealedCorrection
 
 pytestmark = pytest.mark.timeout(endurance(full=300, soak=7_200) + 10 * seconds())
 

@@ -22,9 +22,9 @@ from unittest.mock import patch
 from tests.support.mirror.story import execute, story
 from tests.unit.migrations import next_versions
 from tests.unit.migrations.next_versions import NOTE, NOTES, STEPS, SUBJECTS, Folder, Subject
-from twinledger.files.migration import Format
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.storage.disk.failure import StorageFailure
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.server.storage.disk.failure import StorageFailure
+from twinledger.system.files.migration import Format
 
 PAGE = 4096
 EFFECTS = {"execute", "commit", "exec_driver_sql", "fsync", "mkdir", "rmdir", "unlink", "link"}

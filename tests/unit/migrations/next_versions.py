@@ -19,16 +19,16 @@ from tests.support.mirror.story import execute, opened, story
 from twinledger.connectors import Reading
 from twinledger.connectors import store as outbox
 from twinledger.consensus import NodeId
-from twinledger.execution.step import genesis_block
-from twinledger.files import migration
-from twinledger.files.migration import Format, Migration
+from twinledger.core.execution.step import genesis_block
 from twinledger.mirror.database import migrations as tables
 from twinledger.mirror.database import schema
-from twinledger.storage.disk.database import Database
-from twinledger.storage.disk.failure import REBUILD_CHAIN
-from twinledger.storage.folder import migrations as folders
-from twinledger.storage.folder.data_folder import DataFolder
-from twinledger.storage.folder.record import decode_folder
+from twinledger.server.storage.disk.database import Database
+from twinledger.server.storage.disk.failure import REBUILD_CHAIN
+from twinledger.server.storage.folder import migrations as folders
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.folder.record import decode_folder
+from twinledger.system.files import migration
+from twinledger.system.files.migration import Format, Migration
 
 STEPS = 2
 NOTE = "n" * 6000

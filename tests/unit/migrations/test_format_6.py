@@ -13,14 +13,14 @@ import pytest
 from scripts.benchmark.chain import Chain
 from tests.support.ledger.refusals import refused
 from tests.support.releases.programs import RELEASES, ROOT, SOURCES, unpack
-from twinledger.ledger.errors import Code
-from twinledger.ledger.names import TwinId
-from twinledger.maintenance.auditing.audit import audit_folder
-from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.records import EXPIRY_KEY, encode_height, header_key
-from twinledger.storage.disk.failure import StorageFailure
-from twinledger.storage.folder import format_6
-from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.names import TwinId
+from twinledger.server.maintenance.auditing.audit import audit_folder
+from twinledger.server.storage.chain.proofs import ChainProofs
+from twinledger.server.storage.chain.records import EXPIRY_KEY, encode_height, header_key
+from twinledger.server.storage.disk.failure import StorageFailure
+from twinledger.server.storage.folder import format_6
+from twinledger.server.storage.folder.data_folder import DataFolder
 
 BLOCKS, TWINS, KEPT = 90, 40, 16
 

@@ -25,12 +25,12 @@ from tests.unit.migrations.next_versions import (
     Subject,
 )
 from twinledger.connectors import read_status
+from twinledger.core.ledger.errors import Code
 from twinledger.devnet.process import child_environment
-from twinledger.files.migration import Migration
-from twinledger.ledger.errors import Code
 from twinledger.mirror.database.connecting import Database
-from twinledger.storage.folder.data_folder import DataFolder
-from twinledger.storage.folder.draft import Draft
+from twinledger.server.storage.folder.data_folder import DataFolder
+from twinledger.server.storage.folder.draft import Draft
+from twinledger.system.files.migration import Migration
 
 pytestmark = pytest.mark.slow
 
@@ -76,7 +76,7 @@ def versions_after(fault: str, name: str, location: str, *wrapper: str) -> list[
 def test_the_start_migrates_once_and_logs_its_progress(request, kind, caplog):
     subject = created(request, kind)
     data, first = subject.start(), subject.format.version
-    with subject.next_release(), caplog.at_level(logging.INFO, "twinledger.files.migration"):
+    with subject.next_release(), caplog.at_level(logging.INFO, "twinledger.system.files.migration"):
         assert subject.start() == data
         lines = [*caplog.messages]
         assert subject.start() == data

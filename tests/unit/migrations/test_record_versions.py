@@ -6,7 +6,7 @@ import pytest
 from tests.support.mirror.earlier import ask, downgrade
 from tests.support.mirror.story import execute, opened, refused, story, without_writes
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.versions.lookups import gaps
 from twinledger.mirror.database.versions.states import PastState

@@ -9,10 +9,10 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import execute
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
 from twinledger.client import operations as op
+from twinledger.client.rule_text import parse_rule
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
-from twinledger.rule_text import parse_rule
 
 RELEASED = 'rule pact\nfor model "Box"\nedition 2\nends only with maker\nrequire true'
 

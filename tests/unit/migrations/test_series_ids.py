@@ -13,8 +13,8 @@ import pytest
 from tests.support.mirror.earlier import ask, downgrade
 from tests.support.mirror.story import execute, opened, refused, story
 from tests.support.servers.postgres import PASSWORD, database_url, postgres  # noqa: F401 - fixtures
+from twinledger.core.ledger.errors import Code
 from twinledger.devnet.process import child_environment
-from twinledger.ledger.errors import Code
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.migrations import FORMAT, v7_series_ids
@@ -26,9 +26,9 @@ KILLED_WHILE_COPYING = """
 import logging, os, signal, sys
 from tests.support.mirror.story import opened
 from twinledger.mirror.database.migrations import v7_series_ids
-from twinledger.files import migration
+from twinledger.system.files import migration
 v7_series_ids.ROWS_IN_A_STATEMENT, migration._LOG_EVERY_PERCENT = 1, 0
-log = logging.getLogger("twinledger.files.migration")
+log = logging.getLogger("twinledger.system.files.migration")
 log.setLevel(logging.INFO)
 log.addFilter(lambda line: "(2 of " in line.getMessage() and os.kill(os.getpid(), signal.SIGKILL))
 opened(sys.argv[1]).__enter__()

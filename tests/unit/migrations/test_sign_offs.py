@@ -10,10 +10,10 @@ from tests.support.mirror.story import execute
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
 from tests.support.twins.build import model
 from twinledger.client import operations as op
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
-from twinledger.twins.access_rules import Permission
 
 
 @pytest.mark.slow

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from twinledger.ledger.limits import DAY_US, SECOND_US
+from twinledger.core.ledger.limits import DAY_US, SECOND_US
 from twinledger.mirror.clock import FILE_NAME, LedgerClock
 
 SIGNED_US = 20_000 * DAY_US

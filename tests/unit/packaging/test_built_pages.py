@@ -9,7 +9,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGE = ROOT / "proto" / "clients" / "typescript"
-VERIFIER = ROOT / "node/twinledger/proofs/static/verifier.html"
+VERIFIER = ROOT / "node/twinledger/core/proofs/static/verifier.html"
 PUBLIC_SCRIPT = ROOT / "node/twinledger/portal/public/static/verify.js"
 both = pytest.mark.parametrize("built", [VERIFIER, PUBLIC_SCRIPT], ids=lambda path: path.name)
 

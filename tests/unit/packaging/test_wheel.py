@@ -79,7 +79,7 @@ def test_the_wheel_holds_every_part_and_its_type_marker(wheel: Path) -> None:
         names = set(archive.namelist())
     assert {part for part in PARTS if f"twinledger/{part}/__init__.py" not in names} == set()
     assert {part for part in PARTS if f"twinledger/{part}/py.typed" not in names} == set()
-    assert "twinledger/rule_text/grammar.lark" in names
+    assert "twinledger/client/rule_text/grammar.lark" in names
 
 
 def test_without_a_compiler_the_wheel_is_pure_and_says_that_it_is_interpreted(

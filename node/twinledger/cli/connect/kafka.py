@@ -22,13 +22,13 @@ from twinledger.cli.shell.output import (
     print_json_line,
     wants_json,
 )
-from twinledger.connectors.kafka import settings as kafka_settings
-from twinledger.files import platform
-from twinledger.files.extras import needing_extra
-from twinledger.files.settings import KAFKA_PREFIX, variables_of
+from twinledger.plugins.kafka import settings as kafka_settings
+from twinledger.system.files import platform
+from twinledger.system.files.extras import needing_extra
+from twinledger.system.files.settings import KAFKA_PREFIX, variables_of
 
 if TYPE_CHECKING:
-    from twinledger.connectors.kafka.clients import Cluster
+    from twinledger.plugins.kafka.clients import Cluster
 
 
 def _position(
@@ -67,7 +67,7 @@ def kafka(
     if check and move:
         raise click.UsageError("Give either --check or --move.")
     with needing_extra("kafka"):
-        from twinledger.connectors.kafka import inspecting, partitions, positions, running
+        from twinledger.plugins.kafka import inspecting, partitions, positions, running
 
     warn_of_spelling(variables_of(kafka_settings.Settings, KAFKA_PREFIX))
     if move:
@@ -89,7 +89,7 @@ def with_kafka[Result](
     config: Path, work: "Callable[[Cluster, client.Ledger], Awaitable[Result]]"
 ) -> Result:
     """Runs some work with the cluster and the ledger of a settings file."""
-    from twinledger.connectors.kafka.clients import Cluster
+    from twinledger.plugins.kafka.clients import Cluster
 
     settings = kafka_settings.load(config)
     identity = identity_of(config, settings.ledger)

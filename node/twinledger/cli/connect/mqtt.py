@@ -16,10 +16,10 @@ from twinledger.cli.shell.output import (
     print_json_line,
     wants_json,
 )
-from twinledger.connectors.mqtt.settings import Settings, load
-from twinledger.credentials.identity import Identity
-from twinledger.files import platform
-from twinledger.files.settings import MQTT_PREFIX, variables_of
+from twinledger.plugins.mqtt.settings import Settings, load
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.files import platform
+from twinledger.system.files.settings import MQTT_PREFIX, variables_of
 
 
 @click.command(cls=ExampledCommand, example="twinledger connect mqtt --config plant.toml")
@@ -34,7 +34,7 @@ def mqtt(config: Path, check: bool) -> None:
     Each problem is written to standard error once. Killing it is always safe. With --json
     every report is one object on a line of standard output.
     """
-    from twinledger.connectors.mqtt import checking
+    from twinledger.plugins.mqtt import checking
 
     warn_of_spelling(variables_of(Settings, MQTT_PREFIX))
     settings = load(config)
@@ -46,7 +46,7 @@ def mqtt(config: Path, check: bool) -> None:
 
 
 async def _run(settings: Settings, identity: Identity) -> None:
-    from twinledger.connectors.mqtt.running import run
+    from twinledger.plugins.mqtt.running import run
 
     def print_subscriptions(filters: list[str]) -> None:
         if wants_json():

@@ -15,15 +15,20 @@ from twinledger.cli.shell.examples import ExampledCommand
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json_line, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.connectors.opcua.settings import NodeName, Settings, load, node_name
-from twinledger.credentials.identity import Identity
-from twinledger.files import platform
-from twinledger.files.extras import needing_extra
-from twinledger.files.settings import OPCUA_PREFIX, read_settings, setting_variables, variables_of
-from twinledger.files.text import plain_text
-from twinledger.files.user_files import read_file, write_new_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.plugins.opcua.settings import NodeName, Settings, load, node_name
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.files import platform
+from twinledger.system.files.extras import needing_extra
+from twinledger.system.files.settings import (
+    OPCUA_PREFIX,
+    read_settings,
+    setting_variables,
+    variables_of,
+)
+from twinledger.system.files.text import plain_text
+from twinledger.system.files.user_files import read_file, write_new_file
 
 
 def _node(_context: click.Context, _option: object, text: str | None) -> NodeName | None:
@@ -82,7 +87,7 @@ def opcua(
     if under and not browse:
         raise click.UsageError("--under needs --browse.")
     with needing_extra("opcua"):
-        from twinledger.connectors.opcua import checking, destinations, running
+        from twinledger.plugins.opcua import checking, destinations, running
 
     warn_of_spelling(variables_of(Settings, OPCUA_PREFIX))
     settings = load(config)
@@ -118,7 +123,7 @@ def _print_subscription(count: int) -> None:
 
 
 def _browse(config: Path, settings: Settings, file: Path, under: NodeName | None) -> None:
-    from twinledger.connectors.opcua import browsing, checking
+    from twinledger.plugins.opcua import browsing, checking
 
     if file.exists() or file.resolve().parent != config.resolve().parent:
         raise click.UsageError("--browse needs a new file in the folder of the settings.")

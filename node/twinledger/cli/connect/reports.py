@@ -16,13 +16,13 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.connectors import Problem
 from twinledger.connectors.mapping.settings import LedgerSection
-from twinledger.connectors.mqtt import settings as mqtt_settings
-from twinledger.connectors.opcua import settings as opcua_settings
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
-from twinledger.files.settings import spelling_warnings
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
+from twinledger.plugins.mqtt import settings as mqtt_settings
+from twinledger.plugins.opcua import settings as opcua_settings
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.files.settings import spelling_warnings
 
 config_option = click.option(
     "--config",

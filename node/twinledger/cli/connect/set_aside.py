@@ -20,13 +20,13 @@ from twinledger.connectors import (
     request_retry,
 )
 from twinledger.connectors.mapping.settings import connector_of
-from twinledger.files.extras import needing_extra
-from twinledger.ledger.errors import Code
-from twinledger.ledger.json_form import value_to_json
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.json_form import value_to_json
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.system.files.extras import needing_extra
 
 if TYPE_CHECKING:
-    from twinledger.connectors.kafka.clients import Cluster
+    from twinledger.plugins.kafka.clients import Cluster
 
 
 def _code(_context: click.Context, _option: object, text: str | None) -> Code | None:
@@ -73,7 +73,7 @@ def _message_fields(source: str, payload: bytes | None) -> dict[str, object]:
 
 def _kafka_list(config: Path, code: Code | None) -> None:
     with needing_extra("kafka"):
-        from twinledger.connectors.kafka.inspecting import waiting_letters
+        from twinledger.plugins.kafka.inspecting import waiting_letters
 
     async def print_letters(cluster: "Cluster", ledger: Ledger) -> None:
         async with aclosing(waiting_letters(cluster, ledger)) as letters:
@@ -111,7 +111,7 @@ def retry(config: Path, uncertain: bool) -> None:
 
 def _kafka_retry(config: Path, uncertain: bool) -> None:
     with needing_extra("kafka"):
-        from twinledger.connectors.kafka.retrying import Retry
+        from twinledger.plugins.kafka.retrying import Retry
 
     counts = with_kafka(
         config,
@@ -144,7 +144,7 @@ def discard(config: Path, code: Code | None, every: bool) -> None:
 
 def _kafka_discard(config: Path, code: Code | None) -> int:
     with needing_extra("kafka"):
-        from twinledger.connectors.kafka.retrying import Discarding
+        from twinledger.plugins.kafka.retrying import Discarding
 
     counts = with_kafka(
         config, lambda cluster, ledger: Discarding(cluster, ledger, _problems(), code).run()

@@ -19,13 +19,13 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.connectors import Problem, read_rejections, read_status
 from twinledger.connectors.mapping.settings import connector_of
-from twinledger.connectors.opcua.variables import Cause, Gap, read_gaps
 from twinledger.connectors.set_aside import count_unusable
-from twinledger.files.extras import needing_extra
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.escapes import path_name, twin_name
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.escapes import path_name, twin_name
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.plugins.opcua.variables import Cause, Gap, read_gaps
+from twinledger.system.files.extras import needing_extra
 
 _GAP_ROWS_MAX = 20
 _SOURCE_LENGTH_MAX = 120
@@ -83,7 +83,7 @@ def _print_gaps(gaps: Sequence[Gap]) -> None:
 
 def _kafka_status(config: Path) -> None:
     with needing_extra("kafka"):
-        from twinledger.connectors.kafka import inspecting
+        from twinledger.plugins.kafka import inspecting
 
     state = with_kafka(config, inspecting.read_status)
     if wants_json():

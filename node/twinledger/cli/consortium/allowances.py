@@ -10,8 +10,8 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_table, time_text, wants_json
 from twinledger.cli.shell.sizes import size_text
 from twinledger.client.internal.governing import MemberUse, read_uses
-from twinledger.consortium.governance.allowances import TOTAL
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.consortium.governance.allowances import TOTAL
+from twinledger.core.ledger.catalogue.steps import Step
 
 
 @exampled_command(example="twinledger consortium allowances --devnet D")

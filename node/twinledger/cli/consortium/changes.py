@@ -33,8 +33,8 @@ from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.governing import Review, check_removal, review, suggest_height
 from twinledger.client.internal.writing import request
 from twinledger.client.operations import propose as propose_operation
-from twinledger.consortium.governance.allowances import setting_of
-from twinledger.consortium.governance.changes import (
+from twinledger.core.consortium.governance.allowances import setting_of
+from twinledger.core.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
@@ -43,14 +43,14 @@ from twinledger.consortium.governance.changes import (
     ReleaseSignOffs,
     RemoveMember,
 )
-from twinledger.consortium.operations.governance import read_grant
-from twinledger.consortium.operations.kind import read_reason
-from twinledger.consortium.rules import RULE_RANGES
-from twinledger.ledger import names
-from twinledger.ledger.limits import RANGES
-from twinledger.ledger.names import MemberName
-from twinledger.maintenance.joining import read_join_file
-from twinledger.proofs.wording.proposals import meaning
+from twinledger.core.consortium.operations.governance import read_grant
+from twinledger.core.consortium.operations.kind import read_reason
+from twinledger.core.consortium.rules import RULE_RANGES
+from twinledger.core.ledger import names
+from twinledger.core.ledger.limits import RANGES
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.proofs.wording.proposals import meaning
+from twinledger.server.maintenance.joining import read_join_file
 from twinledger.v1 import governance_pb2
 
 _NAMESPACES = click.argument("namespaces", nargs=-1, required=True, metavar="NAMESPACE...")

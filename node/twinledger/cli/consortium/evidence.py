@@ -22,10 +22,10 @@ from twinledger.client.internal.connection import session_of, warn
 from twinledger.client.internal.governing import answering_nodes, certifying_warnings
 from twinledger.client.internal.reading import best_effort, check_for_chain, read_consortium
 from twinledger.client.operations import submit_evidence
-from twinledger.files.text import as_written
-from twinledger.files.user_files import read_file, write_new_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.heads.evidence import Claim, Evidence, decode_evidence
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.heads.evidence import Claim, Evidence, decode_evidence
+from twinledger.system.files.text import as_written
+from twinledger.system.files.user_files import read_file, write_new_file
 
 _KEY_DIGITS = 16
 

@@ -21,24 +21,24 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
-from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
-from twinledger.consortium.rules import RULE_RANGES, Rules
-from twinledger.files import paths
-from twinledger.files.signed_files import (
+from twinledger.core.consortium.files.genesis import Genesis, add_member, begin_draft
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.consortium.rules import RULE_RANGES, Rules
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import RANGES, Limits
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.proofs.wording.proposals import settings_in_words
+from twinledger.server.maintenance.joining import read_join_file
+from twinledger.system.files import paths
+from twinledger.system.files.signed_files import (
     genesis_bytes,
     load_genesis,
     load_genesis_copies,
     naming_file,
 )
-from twinledger.files.user_files import replace_file, write_new_file
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import RANGES, Limits
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer
-from twinledger.maintenance.joining import read_join_file
-from twinledger.proofs.wording.proposals import settings_in_words
+from twinledger.system.files.user_files import replace_file, write_new_file
 
 _OLDER_RELEASES = {
     2: "Nodes, clients and verifiers of release 1.0.0 cannot use a ledger that begins with protocol"

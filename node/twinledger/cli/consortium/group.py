@@ -16,9 +16,9 @@ from twinledger.cli.shell.options import DIRECTORY, FILE, valid_days_option
 from twinledger.cli.shell.output import print_answer, print_json, print_table, time_text, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
 from twinledger.client import ConsortiumState, Identity, Ledger, Member, Profile
-from twinledger.files.user_files import start_of
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.maintenance.joining import JOIN_FILE, NewMember, make_join
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.server.maintenance.joining import JOIN_FILE, NewMember, make_join
+from twinledger.system.files.user_files import start_of
 
 _PROFILE_LINE = re.compile(rb"^\s*(chain_id\s*=|\[\[nodes?]])", re.MULTILINE)
 _JOIN_EXAMPLE = """

@@ -26,14 +26,14 @@ from twinledger.client.internal.connection import session_of, warn
 from twinledger.client.internal.governing import check_revocation, endorsement_for, settled
 from twinledger.client.internal.reading import read_consortium
 from twinledger.client.internal.writing import writer_of
-from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
-from twinledger.credentials.external.key import ExternalKey
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
-from twinledger.ledger.names import member_of
-from twinledger.ledger.roles import Role
-from twinledger.maintenance.new_keys import submit_new_key
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
+from twinledger.core.ledger.names import member_of
+from twinledger.core.ledger.roles import Role
+from twinledger.server.maintenance.new_keys import submit_new_key
+from twinledger.system.credentials.external.key import ExternalKey
 
 _ROLES = [role.name.lower() for role in Role]
 

@@ -12,11 +12,11 @@ from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.passphrases import ask_pin, new_passphrase, sealed_option
 from twinledger.client import Identity
-from twinledger.credentials.external import ssh_agent
-from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.keys import MessageSigner, SigningKey
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.keys import MessageSigner, SigningKey
+from twinledger.system.credentials.external import ssh_agent
+from twinledger.system.credentials.external.pkcs11_uri import Pkcs11Uri
 
 _FORWARDING: Final = "A host to which you forward this agent (ssh -A) can sign with this key."
 
@@ -74,7 +74,9 @@ class KeySource:
         if self.agent_key is not None:
             return ssh_agent.choose_key(self.agent_key)
         if self.token_key is not None:
-            from twinledger.credentials.external import pkcs11_token  # needs the extra `pkcs11`
+            from twinledger.system.credentials.external import (
+                pkcs11_token,  # needs the extra `pkcs11`
+            )
 
             return pkcs11_token.open_key(self.token_key, lambda: ask_pin(out))
         return SigningKey.generate()

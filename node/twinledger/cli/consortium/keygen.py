@@ -8,7 +8,7 @@ from twinledger.cli.consortium.key_sources import KeySource, key_source_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_fields, print_json, wants_json
-from twinledger.files import platform
+from twinledger.system.files import platform
 
 
 @exampled_command(

@@ -24,28 +24,28 @@ from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.governing import node_faults
-from twinledger.consortium.recovery.file import RecoveryFile
-from twinledger.consortium.recovery.judging import double_signers
-from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
-from twinledger.files.signed_files import load_statement
-from twinledger.files.user_files import replace_file, write_new_file
-from twinledger.inputs.findings import Finding, findings
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.keys import MessageSigner
-from twinledger.maintenance.joining import read_join_file
-from twinledger.maintenance.recovery_files import (
+from twinledger.core.consortium.recovery.file import RecoveryFile
+from twinledger.core.consortium.recovery.judging import double_signers
+from twinledger.core.consortium.recovery.statement import SignedStatement, StatedHead
+from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.core.ledger.keys import MessageSigner
+from twinledger.core.proofs.verify import at_fork
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.server.maintenance.joining import read_join_file
+from twinledger.server.maintenance.recovery_files import (
     profile_of,
     read_recovery,
     signatures_missing,
     with_signature,
 )
-from twinledger.proofs.verify import at_fork
-from twinledger.proofs.wording.phrases import plural
+from twinledger.system.files.signed_files import load_statement
+from twinledger.system.files.user_files import replace_file, write_new_file
 
 if TYPE_CHECKING:
-    from twinledger.maintenance.recovery import FreshNode
+    from twinledger.server.maintenance.recovery import FreshNode
 
 _EXAMPLE = """
 twinledger consortium recover statement --config utility-1/node.toml --out utility-1.statement
@@ -90,9 +90,9 @@ twinledger consortium recover statement --config utility-1/node.toml --out utili
 )
 def statement(config: Path | None, data: Path | None, out: Path, key: Path | None) -> None:
     """Writes a signed statement of how much of the ledger a surviving node or a backup has."""
-    from twinledger.credentials.node_keys import newest_log_key
-    from twinledger.maintenance.recovery import make_statement
-    from twinledger.node.configuration import load
+    from twinledger.server.configuration import load
+    from twinledger.server.maintenance.recovery import make_statement
+    from twinledger.system.credentials.node_keys import newest_log_key
 
     folder = _survivor_folder(config, data)
     signer: Identity | MessageSigner
@@ -150,7 +150,7 @@ def draft_file(
     Give every survivor's statement, and the join file of every member that brings a fresh node
     (made by `consortium join init --key` with the existing admin's key).
     """
-    from twinledger.maintenance.recovery import make_draft
+    from twinledger.server.maintenance.recovery import make_draft
 
     folder = _survivor_folder(config, data)
     signed = [load_statement(each) for each in statements]
@@ -177,7 +177,7 @@ def sign(file: Path, key: Path, data: Path | None) -> None:
     if signatures_missing(recovery) <= 0:
         raise LedgerError(Code.RECOVERY_SEALED)
     if data is not None:
-        from twinledger.maintenance.recovery import check_unused
+        from twinledger.server.maintenance.recovery import check_unused
 
         with storage_errors():
             check_unused(recovery, data)
@@ -232,9 +232,9 @@ def apply(
     Private values, files and series are copied from your member's old node or backup. If your
     member may hold some and the command finds none, it makes nothing.
     """
-    from twinledger.maintenance.content_backup import restore_content, unlock_content
-    from twinledger.maintenance.recovery import content_source, make_folder
-    from twinledger.node.configuration import load
+    from twinledger.server.configuration import load
+    from twinledger.server.maintenance.content_backup import restore_content, unlock_content
+    from twinledger.server.maintenance.recovery import content_source, make_folder
 
     require_content_choice(data, content, no_content, f"--content {data}")
     recovery = read_recovery(file)
@@ -298,7 +298,7 @@ def compare(file: Path, other: Path) -> None:
 
 
 def _survivor_folder(config: Path | None, data: Path | None) -> Path:
-    from twinledger.node.configuration import load
+    from twinledger.server.configuration import load
 
     if config is not None and data is None:
         return load(config).node.data_dir

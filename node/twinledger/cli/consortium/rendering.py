@@ -20,23 +20,23 @@ from twinledger.client import ConsortiumState, TransactionReceipt
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.governing import namespace_holders, plan_warnings
 from twinledger.consensus import NodeId
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governance import allowances
-from twinledger.consortium.governance.changes import (
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.governance import allowances
+from twinledger.core.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
 )
-from twinledger.consortium.governance.plan import Plan, Quorums, change_value
-from twinledger.consortium.governance.proposals import Proposal, Status
-from twinledger.consortium.members import Consortium
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.json_form import record_to_json, to_json
-from twinledger.ledger.untrusted import legible_quote
-from twinledger.proofs.wording.proposals import meaning, setting_value
+from twinledger.core.consortium.governance.plan import Plan, Quorums, change_value
+from twinledger.core.consortium.governance.proposals import Proposal, Status
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.json_form import record_to_json, to_json
+from twinledger.core.ledger.untrusted import legible_quote
+from twinledger.core.proofs.wording.proposals import meaning, setting_value
 
 _OUTCOMES: Final = {
     "PROPOSED": "Proposal {} is made, with your approval.",

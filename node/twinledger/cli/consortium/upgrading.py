@@ -16,10 +16,10 @@ from twinledger.client.internal.governing import (
     fill_blocks,
     last_filler,
 )
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.protocol import Protocol
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.protocol import Protocol
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
 
 force_option: Final = click.option(
     "--force", is_flag=True, help="Go on although too few nodes are ready for the new protocol."

@@ -49,14 +49,14 @@ from twinledger.client.internal.governing import (
 )
 from twinledger.client.internal.reading import best_effort, read_consortium
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
-from twinledger.consortium.members import Consortium
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import to_json
-from twinledger.maintenance.joining import read_join_file
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
+from twinledger.server.maintenance.joining import read_join_file
 
 _PLAN_BYTES = 32
 _force_address_option = click.option(

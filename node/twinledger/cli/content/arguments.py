@@ -11,7 +11,7 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.client import Code, LedgerError, Section
 from twinledger.client.internal.reading import is_within
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
 
 _SECTIONS: Final = {
     "values": Section.REPORTED,

@@ -29,11 +29,11 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.sizes import size_text
 from twinledger.client import Code, Content, Ledger, LedgerError, OpenedContent
-from twinledger.files import platform
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.content.reference import FILE
-from twinledger.ledger.escapes import escape_segment
-from twinledger.ledger.json_form import record_to_json
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.content.reference import FILE
+from twinledger.core.ledger.escapes import escape_segment
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.system.files import platform
 
 
 @exampled_command(

@@ -14,10 +14,10 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, rare_option
 from twinledger.cli.shell.output import confirm, print_sentence
 from twinledger.client import Shortening
-from twinledger.inputs.durations import keep_days
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.escapes import escape_path
-from twinledger.proofs.wording.phrases import plural, time_text
+from twinledger.core.inputs.durations import keep_days
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.proofs.wording.phrases import plural, time_text
 
 
 @exampled_command(

@@ -5,6 +5,9 @@ from typing import Any
 
 import click
 
+from twinledger.bulk.archive.manifest import PROVENANCE
+from twinledger.bulk.temporary import deleted_on_termination
+from twinledger.bulk.writers.destination import FORMAT_NAMES
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import partial_option
@@ -17,12 +20,9 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.client import Export
-from twinledger.exchange.archive.manifest import PROVENANCE
-from twinledger.exchange.temporary import deleted_on_termination
-from twinledger.exchange.writers.destination import FORMAT_NAMES
-from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import plural
 
 
 @exampled_command(

@@ -7,6 +7,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from twinledger.bulk.importing.plan import OnConflict, parties_of
+from twinledger.bulk.questions import FileAmbiguous
+from twinledger.bulk.tables.mapping import (
+    TABLE_OPTIONS,
+    Options,
+    SourceWithOptions,
+    TableMapping,
+)
+from twinledger.bulk.temporary import deleted_on_termination
 from twinledger.cli.content.arguments import checked_readers, private_series_options
 from twinledger.cli.shell.advice import completed
 from twinledger.cli.shell.asking.options import refuse_to_ask
@@ -17,19 +26,10 @@ from twinledger.cli.shell.options import FILE, FilesArgument
 from twinledger.cli.shell.output import print_json, progress_bar, wants_json, warnings_json
 from twinledger.cli.shell.table_options import table_options
 from twinledger.client import Code, ImportPlan, ImportResult, LedgerError
-from twinledger.client.internal.writing import OnConflict, parties_of
-from twinledger.exchange.questions import FileAmbiguous
-from twinledger.exchange.tables.mapping import (
-    TABLE_OPTIONS,
-    Options,
-    SourceWithOptions,
-    TableMapping,
-)
-from twinledger.exchange.temporary import deleted_on_termination
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.system.files.user_files import errors_naming
 
 if TYPE_CHECKING:
     from twinledger.cli.exchange import interview, stops

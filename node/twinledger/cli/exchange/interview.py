@@ -5,21 +5,21 @@ from pathlib import Path
 
 import click
 
-from twinledger.cli.exchange.next_commands import answer_words, import_command
-from twinledger.cli.exchange.stops import reader_of, row_lines, sharing_a_command, stop_at_questions
-from twinledger.cli.shell.output import spinner
-from twinledger.client import LedgerError
-from twinledger.exchange.questions import (
+from twinledger.bulk.questions import (
     FileAmbiguous,
     FileAnswer,
     FileQuestion,
     Inquiry,
     ambiguity,
 )
-from twinledger.exchange.tables.asking.inquiries import Reader, Trial, inquire, try_reading
-from twinledger.exchange.tables.mapping import Options, TableMapping
-from twinledger.exchange.tables.source_checks import is_between_tables
-from twinledger.ledger.untrusted import first_few, printable
+from twinledger.bulk.tables.asking.inquiries import Reader, Trial, inquire, try_reading
+from twinledger.bulk.tables.mapping import Options, TableMapping
+from twinledger.bulk.tables.source_checks import is_between_tables
+from twinledger.cli.exchange.next_commands import answer_words, import_command
+from twinledger.cli.exchange.stops import reader_of, row_lines, sharing_a_command, stop_at_questions
+from twinledger.cli.shell.output import spinner
+from twinledger.client import LedgerError
+from twinledger.core.ledger.untrusted import first_few, printable
 
 
 def can_ask(error: FileAmbiguous) -> bool:

@@ -6,13 +6,13 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
+from twinledger.bulk.questions import FileAnswer
+from twinledger.bulk.tables.mapping import TABLE_OPTIONS, Options, TableMapping
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.table_options import placeholder, saved_mapping
-from twinledger.exchange.questions import FileAnswer
-from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options, TableMapping
-from twinledger.files import shells
-from twinledger.files.platform import is_windows
-from twinledger.ledger.catalogue.steps import PROGRAM
+from twinledger.core.ledger.catalogue.steps import PROGRAM
+from twinledger.system.files import shells
+from twinledger.system.files.platform import is_windows
 
 _DEFAULTS: Final = (("on_conflict", "stop"), ("copies", 0))
 

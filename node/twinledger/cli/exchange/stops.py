@@ -12,27 +12,27 @@ from typing import Final, NamedTuple, NoReturn
 import click
 from rich.cells import cell_len, set_cell_size
 
-from twinledger.cli.exchange.next_commands import answer_words, import_command, with_answers
-from twinledger.cli.shell.failures import report, report_json
-from twinledger.cli.shell.output import wants_json
-from twinledger.cli.shell.table_options import placeholder
-from twinledger.client import ImportPlan, LedgerError
-from twinledger.exchange.questions import (
+from twinledger.bulk.questions import (
     FileAmbiguous,
     FileAnswer,
     FileQuestion,
     FirstRows,
     Inquiry,
 )
-from twinledger.exchange.sources import read_source
-from twinledger.exchange.tables.asking.inquiries import Reader, offered, try_reading
-from twinledger.exchange.tables.asking.sensor_names import SensorNames
-from twinledger.exchange.tables.asking.shared_parts import SharedParts
-from twinledger.exchange.tables.mapping import Options, TableMapping
-from twinledger.exchange.tables.source_checks import CheckedSource, is_between_tables
-from twinledger.ledger.errors import Code
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import first_few, printable
+from twinledger.bulk.sources import read_source
+from twinledger.bulk.tables.asking.inquiries import Reader, offered, try_reading
+from twinledger.bulk.tables.asking.sensor_names import SensorNames
+from twinledger.bulk.tables.asking.shared_parts import SharedParts
+from twinledger.bulk.tables.mapping import Options, TableMapping
+from twinledger.bulk.tables.source_checks import CheckedSource, is_between_tables
+from twinledger.cli.exchange.next_commands import answer_words, import_command, with_answers
+from twinledger.cli.shell.failures import report, report_json
+from twinledger.cli.shell.output import wants_json
+from twinledger.cli.shell.table_options import placeholder
+from twinledger.client import ImportPlan, LedgerError
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.untrusted import first_few, printable
 
 _CELL_WIDTH_MAX: Final = 26
 

@@ -23,9 +23,9 @@ from twinledger.cli.shell.output import (
     print_warnings,
     wants_json,
 )
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.demos import STORIES
-from twinledger.files.extras import missing_extra
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.system.files.extras import missing_extra
 
 
 @exampled_command(

@@ -23,7 +23,9 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.devnet.control import Devnet, DownReport, running_devnets, take_down
 from twinledger.devnet.creation import NODES_MAX, check_members, create
 from twinledger.devnet.following import newest_state
@@ -31,8 +33,6 @@ from twinledger.devnet.layout import FILE_NAME, Layout
 from twinledger.devnet.mirror import VARIABLE as MIRROR_VARIABLE
 from twinledger.devnet.status import NodeView, to_json
 from twinledger.devnet.updating import refresh_profile, update_folder
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
 _OPEN_NOTE = "Every user of this machine can read there, and write as any member."

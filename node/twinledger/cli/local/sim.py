@@ -8,7 +8,7 @@ import click
 
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json_line, wants_json
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.simulation import InvariantBroken, Result, run
 
 

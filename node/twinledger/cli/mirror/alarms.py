@@ -20,8 +20,8 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.cli.shell.rendering import value_text
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror.alarms import queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
 from twinledger.mirror.episodes.alarm_rows import Kind

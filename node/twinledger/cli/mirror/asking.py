@@ -13,10 +13,10 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.client.internal.connection import warn
-from twinledger.inputs.findings import findings
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.core.inputs.findings import findings
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName, member_of
 from twinledger.mirror.alarms import coverage
 from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database

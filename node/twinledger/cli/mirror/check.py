@@ -22,10 +22,13 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import proofs
-from twinledger.consortium.witnesses import member_of
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.json_form import record_to_json
+from twinledger.core.consortium.witnesses import member_of
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.core.proofs.checking.result import Proven
+from twinledger.core.proofs.verify import verify
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.database.checking import Report, check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import FINDINGS_IN_A_TABLE_MAX, Finding
@@ -36,9 +39,6 @@ from twinledger.mirror.episodes.stores import destroy_private
 from twinledger.mirror.following.link import Link
 from twinledger.mirror.lake.checking import check_lake
 from twinledger.mirror.lake.manifest import FOLDER_NAME
-from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.verify import verify
-from twinledger.proofs.wording.phrases import plural
 
 if TYPE_CHECKING:
     from twinledger.mirror.iceberg.checking import TablesCheck

@@ -8,10 +8,10 @@ from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, progress_bar, wants_json
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
-from twinledger.proofs.wording.phrases import plural
 
 
 @exampled_command("compact", example="twinledger mirror compact --profile auditor.toml")

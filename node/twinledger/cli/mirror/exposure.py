@@ -19,8 +19,8 @@ from twinledger.cli.shell.output import (
     time_text,
     wants_json,
 )
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.names import member_of
 from twinledger.mirror.alarms import exposure, sentences
 from twinledger.mirror.alarms.answers import Spell
 from twinledger.mirror.reading.custody import Holder

@@ -16,11 +16,10 @@ from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_table, spinner, time_text, wants_json
-from twinledger.files.extras import missing_extra, needing_extra
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.database import lake_index, schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import FINDINGS_IN_A_TABLE_MAX
@@ -31,7 +30,8 @@ from twinledger.mirror.iceberg import ownership
 from twinledger.mirror.iceberg.stores import open_store
 from twinledger.mirror.lake.copies import LINK_FILE, LakeLink, Purge
 from twinledger.mirror.lake.manifest import FOLDER_NAME
-from twinledger.proofs.wording.phrases import plural
+from twinledger.system.files.extras import missing_extra, needing_extra
+from twinledger.system.files.user_files import errors_naming
 
 if TYPE_CHECKING:
     from twinledger.mirror.following.iceberg_tables import LakeSettings

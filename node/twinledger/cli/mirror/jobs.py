@@ -8,7 +8,7 @@ from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.output import progress_bar
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.past.advice import StillReplaying
 from twinledger.mirror.past.progress import OnProgress

@@ -13,7 +13,10 @@ from twinledger.cli.shell.connection import Connection, verified_connection_opti
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_answer, print_warnings, spinner
 from twinledger.client.internal.connection import transport_of
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.private.collections import COLLECTIONS, Collection, first_kept_day
+from twinledger.core.twins.private.days import find_day
 from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
@@ -23,9 +26,6 @@ from twinledger.mirror.lake.holding import sealed_segments
 from twinledger.mirror.lake.manifest import FOLDER_NAME, DayId, Manifest, lake_errors
 from twinledger.mirror.lake.messages import SealRequest
 from twinledger.mirror.lake.report import LakeReport, day_text, read_report, warnings_of
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.private.collections import COLLECTIONS, Collection, first_kept_day
-from twinledger.twins.private.days import find_day
 
 _POLL_SECONDS: Final = 0.25
 _SEGMENT: Final = """SELECT author, retry_us FROM segments

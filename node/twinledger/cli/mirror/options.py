@@ -17,8 +17,8 @@ from click.core import ParameterSource
 from twinledger.cli.shell.connection import Connection, verified_connection_options
 from twinledger.cli.shell.options import DIRECTORY, FILE, connection_option
 from twinledger.cli.shell.output import print_warnings
-from twinledger.credentials.profile import Profile
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.credentials.profile import Profile
 
 if TYPE_CHECKING:
     from twinledger.mirror.database.connecting import Database
@@ -81,7 +81,7 @@ def with_variables(command: Callable[..., Any]) -> Callable[..., Any]:
 
 def require_known_variables() -> None:
     """Raises CONFIG_INVALID for a mistyped variable, which might leave a mirror without logins."""
-    from twinledger.files.settings import MIRROR_PREFIX, setting_variables, spelling_warnings
+    from twinledger.system.files.settings import MIRROR_PREFIX, setting_variables, spelling_warnings
 
     print_warnings(spelling_warnings({*_VARIABLES.values()} - {_VARIABLES["--database"]}))
     if unknown := setting_variables(MIRROR_PREFIX).keys() - _VARIABLES.values():

@@ -19,8 +19,8 @@ from twinledger.cli.shell.output import (
     print_warnings,
     wants_json,
 )
-from twinledger.ledger.escapes import escape_twin_id, with_own_names
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.escapes import escape_twin_id, with_own_names
+from twinledger.core.ledger.untrusted import printable
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import Scorecard
 

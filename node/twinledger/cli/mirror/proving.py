@@ -15,7 +15,7 @@ from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Code, LedgerError, Proof, Question, TrustedHead, proofs
 from twinledger.client.internal.reading import proven_content, with_opened
-from twinledger.files.extras import needing_extra
+from twinledger.system.files.extras import needing_extra
 
 Ask = Callable[[Question], Proof]
 Answer = Callable[[Question, Ask], Proof]

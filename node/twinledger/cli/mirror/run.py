@@ -22,21 +22,21 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, rare_option
 from twinledger.cli.shell.profiles import from_environment
+from twinledger.core.ledger import names
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.devnet.layout import Layout
 from twinledger.devnet.mirror import is_wanted_open
-from twinledger.files import platform
-from twinledger.files.extras import production_refused
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger import names
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.logs import configure_logs
 from twinledger.portal.access_log import ACCESS_FILE
 from twinledger.portal.signing.keys import DEFAULT_FOLDER, Keys
 from twinledger.portal.web import owner
 from twinledger.portal.web.logins import read as read_logins
 from twinledger.portal.web.public_url import PublicUrl
 from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RETURN_PATH, Settings
+from twinledger.server.logs import configure_logs
+from twinledger.system.files import platform
+from twinledger.system.files.extras import production_refused
+from twinledger.system.files.user_files import errors_naming
 
 
 @exampled_command(example="twinledger mirror run --profile auditor.toml", json=False)

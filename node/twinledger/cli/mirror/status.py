@@ -20,9 +20,10 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.sizes import growth_fields
 from twinledger.client import Growth, Ledger
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.episodes.stores import Head, private_file, read_head, report_of
@@ -36,7 +37,6 @@ from twinledger.mirror.following.progress import (
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.lake.report import LakeReport
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
-from twinledger.proofs.wording.phrases import plural
 
 _USUAL_LAG: Final = 10
 _NODE_SECONDS_MAX: Final = 5.0

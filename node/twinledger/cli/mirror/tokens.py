@@ -14,8 +14,8 @@ from twinledger.cli.mirror.logins import (
 )
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.output import print_json, print_table, wants_json
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.portal.web import logins
 from twinledger.portal.web.logins import Login
 

@@ -18,11 +18,9 @@ from twinledger.cli.mirror.options import (
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
-from twinledger.files import platform
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.following.status_file import read_running
 from twinledger.portal.web.settings import DEFAULT_ADDRESS
 from twinledger.portal.webhooks import cursors, notes, orders
@@ -33,6 +31,8 @@ from twinledger.portal.webhooks.notes import Note
 from twinledger.portal.webhooks.orders import Action, Order
 from twinledger.portal.webhooks.receiver import Receiver
 from twinledger.portal.webhooks.settings import WEBHOOKS_FILE, Form, Hook, read_hooks
+from twinledger.system.files import platform
+from twinledger.system.files.user_files import errors_naming
 
 _COLUMNS: Final = ("webhook", "number", "blocks", "events", "type", "twin", "reason")
 

@@ -13,13 +13,13 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE
 from twinledger.cli.shell.output import print_fields, print_json, print_table, spinner, wants_json
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json
 
 if TYPE_CHECKING:
-    from twinledger.maintenance.auditing.drill import Exercise
-    from twinledger.maintenance.auditing.findings import Report
+    from twinledger.server.maintenance.auditing.drill import Exercise
+    from twinledger.server.maintenance.auditing.findings import Report
 
 EX_DATAERR: Final = 65
 _PRINTED_MAX: Final = 20
@@ -50,8 +50,8 @@ def audit(ctx: click.Context, data_dir: Path, config: Path | None, scratch: Path
     wrong record with its key and bytes. It also names private values and files that are missing,
     altered or should have been destroyed.
     """
-    from twinledger.maintenance.auditing.audit import audit_folder
-    from twinledger.maintenance.auditing.content import settings_of
+    from twinledger.server.maintenance.auditing.audit import audit_folder
+    from twinledger.server.maintenance.auditing.content import settings_of
 
     with storage_errors(), _progress() as progress:
         _refuse_backup(data_dir)
@@ -75,7 +75,7 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None) -> None:
     check noticed it. DATA_DIR is not changed. Every damage that start-up does not detect costs one
     audit, so use a short ledger. Exits 65 if a harmful damage goes undetected.
     """
-    from twinledger.maintenance.auditing.drill import drill_folder
+    from twinledger.server.maintenance.auditing.drill import drill_folder
 
     with storage_errors(), spinner("damaging copies"):
         _refuse_backup(data_dir)
@@ -89,7 +89,7 @@ def drill(ctx: click.Context, data_dir: Path, scratch: Path | None) -> None:
 
 
 def _refuse_backup(path: Path) -> None:
-    from twinledger.maintenance.backup_folder import BackupFolder
+    from twinledger.server.maintenance.backup_folder import BackupFolder
 
     if BackupFolder(path).exists:
         restore = Step.RESTORE.inline(backup=path)

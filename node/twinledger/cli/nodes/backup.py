@@ -25,12 +25,12 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase
 from twinledger.cli.shell.profiles import find_trusted
 from twinledger.consensus import NodeId
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
 
 if TYPE_CHECKING:
-    from twinledger.node.configuration import Configuration
+    from twinledger.server.configuration import Configuration
 
 _NOT_CERTIFIED = (
     "The node has no certified head from which a recovery could go on with these blocks. Repeat the"
@@ -128,8 +128,8 @@ def backup(
     If a running node has no leader or is behind it, its blocks are still saved, but the exit code
     is 1. A stopped node cannot tell whether the ledger has gone on.
     """
-    from twinledger.maintenance.backup import write_backup
-    from twinledger.maintenance.live_backup import back_up_running
+    from twinledger.server.maintenance.backup import write_backup
+    from twinledger.server.maintenance.live_backup import back_up_running
 
     if len(paths) != (1 if name else 2):
         raise click.UsageError("name a stopped node's DATA_DIR and OUT, or --node NODE and OUT")
@@ -162,7 +162,7 @@ def _require_same_node(of_content: str, node: str | None) -> None:
 
 
 def _settings_of(data_dir: Path) -> "Configuration | None":
-    from twinledger.maintenance.auditing.content import settings_of
+    from twinledger.server.maintenance.auditing.content import settings_of
 
     return settings_of(data_dir, None)
 
@@ -191,9 +191,9 @@ def _content_source(
         node: The id or address of the node, if it runs.
         out: The backup.
     """
-    from twinledger.maintenance.backup_folder import lacks_content
-    from twinledger.maintenance.content_backup import has_content, node_has_content
-    from twinledger.node.configuration import load
+    from twinledger.server.configuration import load
+    from twinledger.server.maintenance.backup_folder import lacks_content
+    from twinledger.server.maintenance.content_backup import has_content, node_has_content
 
     if named is not None:
         settings = load(named)
@@ -207,7 +207,7 @@ def _content_source(
 
 
 def _passphrase(out: Path) -> bytes:
-    from twinledger.maintenance.content_backup import PRIVATE, check_passphrase, is_encrypted
+    from twinledger.server.maintenance.content_backup import PRIVATE, check_passphrase, is_encrypted
 
     private = out / PRIVATE
     try:
@@ -225,20 +225,20 @@ def _passphrase(out: Path) -> bytes:
 
 def _finds_content(source: _ContentSource | None, out: Path) -> bool:
     """Settings whose folders are empty may be another node's, or their disk not mounted."""
-    from twinledger.maintenance.content_backup import has_content, node_has_content
+    from twinledger.server.maintenance.content_backup import has_content, node_has_content
 
     return source is not None and (node_has_content(source.settings) or has_content(out))
 
 
 def _back_up_content(source: _ContentSource | None, out: Path) -> int | None:
     """Returns the number of items in the backup; None if no content was saved."""
-    from twinledger.maintenance.content_backup import back_up_content
+    from twinledger.server.maintenance.content_backup import back_up_content
 
     return back_up_content(source.settings, out, source.passphrase) if source else None
 
 
 def _result_of(out: Path, height: int, content_items: int | None, *, is_running: bool) -> _Result:
-    from twinledger.maintenance.backup_folder import BackupFolder
+    from twinledger.server.maintenance.backup_folder import BackupFolder
 
     saved = BackupFolder(out)
     is_current = not saved.doubt if is_running else None
@@ -246,14 +246,14 @@ def _result_of(out: Path, height: int, content_items: int | None, *, is_running:
 
 
 def _chain_warnings(out: Path) -> list[str]:
-    from twinledger.maintenance.backup_folder import BackupFolder
+    from twinledger.server.maintenance.backup_folder import BackupFolder
 
     warnings = [] if BackupFolder(out).ends_certified else [_NOT_CERTIFIED]
     return warnings + doubt_warnings(out, _WHAT_TO_DO)
 
 
 def _content_warnings(source: _ContentSource | None, out: Path) -> list[str]:
-    from twinledger.maintenance.content_backup import has_content, loss_warnings
+    from twinledger.server.maintenance.content_backup import has_content, loss_warnings
 
     if source is None:
         return [_CONTENT_LEFT] if has_content(out) else []
@@ -261,7 +261,7 @@ def _content_warnings(source: _ContentSource | None, out: Path) -> list[str]:
 
 
 def _print_backup(result: _Result, warnings: list[str]) -> None:
-    from twinledger.maintenance.content_backup import PRIVATE
+    from twinledger.server.maintenance.content_backup import PRIVATE
 
     if wants_json():
         fields = result._asdict()
@@ -281,7 +281,7 @@ def _print_backup(result: _Result, warnings: list[str]) -> None:
 
 def doubt_warnings(folder: Path, advice: str = "Look for a newer backup.") -> list[str]:
     """Returns a warning if a folder is a backup that was taken from a node that was behind."""
-    from twinledger.maintenance.backup_folder import BackupFolder
+    from twinledger.server.maintenance.backup_folder import BackupFolder
 
     doubt = BackupFolder(folder).doubt
     return [f"This backup may be behind the ledger: {doubt}. {advice}"] if doubt else []
@@ -339,7 +339,7 @@ def require_content_choice(
 
     Only the user knows whose backup it is. `option` is how this command would restore it.
     """
-    from twinledger.maintenance.content_backup import has_content
+    from twinledger.server.maintenance.content_backup import has_content
 
     _refuse_both(content, no_content)
     if source and not (content or no_content) and has_content(source):
@@ -357,11 +357,11 @@ def restored_text(count: int) -> str:
 
 
 def _restore_node(source: Path, node_id: NodeId, folder: Path, config: Path | None) -> None:
-    from twinledger.maintenance.backup import restore_backup
-    from twinledger.maintenance.backup_folder import BackupFolder
-    from twinledger.maintenance.content_backup import restore_content, unlock_content
-    from twinledger.node.configuration import load
-    from twinledger.node.remedies import require_data
+    from twinledger.server.configuration import load
+    from twinledger.server.maintenance.backup import restore_backup
+    from twinledger.server.maintenance.backup_folder import BackupFolder
+    from twinledger.server.maintenance.content_backup import restore_content, unlock_content
+    from twinledger.server.remedies import require_data
 
     settings = load(config) if config else None
     if settings:
@@ -386,8 +386,8 @@ def _restore_node(source: Path, node_id: NodeId, folder: Path, config: Path | No
 
 
 def _restore_content(source: Path, config: Path) -> None:
-    from twinledger.maintenance.content_backup import restore_content, unlock_content
-    from twinledger.node.configuration import load
+    from twinledger.server.configuration import load
+    from twinledger.server.maintenance.content_backup import restore_content, unlock_content
 
     settings = load(config)
     with storage_errors():

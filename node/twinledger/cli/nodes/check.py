@@ -9,7 +9,7 @@ from twinledger.cli.shell.failures import storage_errors
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.maintenance.findings import Verdict
+from twinledger.server.maintenance.findings import Verdict
 
 
 @exampled_command(example="twinledger node check --config node/node.toml")
@@ -27,7 +27,7 @@ def check(
 
     Run it as the user that runs the node. It changes nothing. Exits 1 if a check fails.
     """
-    from twinledger.maintenance.node_check import check_node
+    from twinledger.server.maintenance.node_check import check_node
 
     findings = []
     with storage_errors():

@@ -16,9 +16,9 @@ from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
 from twinledger.cli.shell.profiles import find_trusted
 from twinledger.client import Identity, OperatedNode, ShutOut, connect
-from twinledger.credentials.profile import Profile
-from twinledger.ledger import names
-from twinledger.maintenance.node_status import shut_out_by_others
+from twinledger.core.ledger import names
+from twinledger.server.maintenance.node_status import shut_out_by_others
+from twinledger.system.credentials.profile import Profile
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,7 +191,7 @@ def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | 
 
 def _of_config(config: Path) -> Operated:
     """Returns the node of a settings file, with the caller of the current command's options."""
-    from twinledger.maintenance.node_folder import own_profile
+    from twinledger.server.maintenance.node_folder import own_profile
 
     options, trusted = click.get_current_context().params, own_profile(config)
     name = trusted.nodes[0].node_id
@@ -205,8 +205,8 @@ def _listed(members: Sequence[str] | None) -> str:
 
 def _write(config: Path, member: str, *, undo: bool) -> tuple[str, ShutOut]:
     """Updates the node's file of shut-out members."""
-    from twinledger.node.configuration import load
-    from twinledger.node.monitoring.shutting_out import change
+    from twinledger.server.configuration import load
+    from twinledger.server.monitoring.shutting_out import change
 
     settings = load(config)
     with storage_errors():

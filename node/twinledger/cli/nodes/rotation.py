@@ -11,12 +11,12 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, valid_days_option
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.credentials.certificates import fingerprint
-from twinledger.credentials.node_keys import LOG, WITNESS
-from twinledger.ledger.json_form import record_to_json
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.system.credentials.certificates import fingerprint
+from twinledger.system.credentials.node_keys import LOG, WITNESS
 
 if TYPE_CHECKING:
-    from twinledger.maintenance.key_rotation import SigningRotation
+    from twinledger.server.maintenance.key_rotation import SigningRotation
 
 
 @exampled_command(
@@ -64,8 +64,8 @@ def rotate_key(
         raise click.UsageError("--renew changes no key, so there is none to drop")
     if (witness or log) and (drop_old or renew):
         raise click.UsageError("--witness and --log are not about certificates")
-    from twinledger.maintenance import key_rotation
-    from twinledger.node.configuration import load
+    from twinledger.server.configuration import load
+    from twinledger.server.maintenance import key_rotation
 
     settings = load(config)
     signing = connection.signing_for(key_rotation.owner(settings))

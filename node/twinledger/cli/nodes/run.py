@@ -10,11 +10,11 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import DIRECTORY, FILE, listen_options
 from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.files import paths, platform
-from twinledger.files.extras import production_refused
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.names import host_and_port
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.names import host_and_port
+from twinledger.system.files import paths, platform
+from twinledger.system.files.extras import production_refused
 
 _SET_UP_EARLIER: Final = (
     "{} suggests that a node was set up here. If it has ever run, do not start it on the empty data"
@@ -45,9 +45,9 @@ def init(
     The folder is the one that `consortium join init` made: it holds the node's keys in keys/, and
     they must be those that the genesis file names. `node setup` does this and more.
     """
-    from twinledger.maintenance.node_folder import make_node_folder
-    from twinledger.node.configuration import variable_warnings
-    from twinledger.node.remedies import ADMIN_PROFILE
+    from twinledger.server.configuration import variable_warnings
+    from twinledger.server.maintenance.node_folder import make_node_folder
+    from twinledger.server.remedies import ADMIN_PROFILE
 
     config = make_node_folder(folder, node_id, genesis, (listen_client, listen_peer), join)
     warnings = variable_warnings()
@@ -84,7 +84,7 @@ def run(ctx: click.Context, config: Path, peers: Path | None) -> None:
     temporary failure (disk full), 78 wrong configuration; others are faults. last_exit.json in its
     data folder records the reason, and `node status` shows it.
     """
-    from twinledger.node import main
+    from twinledger.server import main
 
     if not platform.is_linux() and _listens_beyond_loopback(config):
         raise production_refused("node")
@@ -92,8 +92,8 @@ def run(ctx: click.Context, config: Path, peers: Path | None) -> None:
 
 
 def _listens_beyond_loopback(config: Path) -> bool:
-    from twinledger.node.configuration import load
-    from twinledger.node.setup_faults import names_loopback
+    from twinledger.server.configuration import load
+    from twinledger.server.setup_faults import names_loopback
 
     try:
         listen = load(config).listen

@@ -16,12 +16,12 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.files.signed_files import load_genesis_copies
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files.signed_files import load_genesis_copies
 
 if TYPE_CHECKING:
-    from twinledger.maintenance.node_setup import NodeSetup
+    from twinledger.server.maintenance.node_setup import NodeSetup
 
 
 @exampled_command(
@@ -57,9 +57,9 @@ def setup(
     The node listens at its public addresses if this machine has them, and otherwise at all of the
     machine's addresses.
     """
-    from twinledger.maintenance.node_setup import Listen, set_up_node
-    from twinledger.node.configuration import variable_warnings
-    from twinledger.node.remedies import ADMIN_PROFILE
+    from twinledger.server.configuration import variable_warnings
+    from twinledger.server.maintenance.node_setup import Listen, set_up_node
+    from twinledger.server.remedies import ADMIN_PROFILE
 
     genesis = load_genesis_copies(genesis_files)
     if chain_id is not None and chain_id.strip().lower() != genesis.chain_id.hex():

@@ -17,10 +17,10 @@ from twinledger.cli.shell.profiles import find_trusted
 from twinledger.cli.shell.sizes import growth_fields, size_text
 from twinledger.client import HeldSeries, NodeStatus
 from twinledger.client.internal.connection import endpoints_named, endpoints_of
-from twinledger.ledger.catalogue.steps import fill_in
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import to_json
-from twinledger.maintenance.node_status import ask_status
+from twinledger.core.ledger.catalogue.steps import fill_in
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
+from twinledger.server.maintenance.node_status import ask_status
 
 
 @exampled_command(
@@ -55,7 +55,7 @@ def status(
     if (config is None) == (name is None):
         raise click.UsageError("name the node by --config or by --node")
     if config is not None:
-        from twinledger.maintenance.node_folder import own_endpoints
+        from twinledger.server.maintenance.node_folder import own_endpoints
 
         endpoints = own_endpoints(config)
     else:
@@ -75,9 +75,9 @@ def status(
 
 def _last_exit(config: Path) -> dict[str, Any] | None:
     """Returns how the node stopped, with the commands that mend it; raises DATA_MISSING."""
-    from twinledger.node.configuration import load
-    from twinledger.node.remedies import commands_to_mend, require_data
-    from twinledger.storage.folder.data_folder import DataFolder
+    from twinledger.server.configuration import load
+    from twinledger.server.remedies import commands_to_mend, require_data
+    from twinledger.server.storage.folder.data_folder import DataFolder
 
     settings = load(config)
     require_data(settings)

@@ -15,18 +15,18 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_warnings
 from twinledger.cli.shell.profiles import find_trusted
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
-from twinledger.credentials.certificates import host_name, host_names, to_pem
-from twinledger.credentials.profile import Profile, TrustedNode
-from twinledger.files import platform, shells
-from twinledger.files.user_files import replace_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.read_token import (
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.read_token import (
     LIFETIME_US,
     METADATA_KEY,
     PROTOCOL_METADATA_KEY,
     make_token,
 )
+from twinledger.system.credentials.certificates import host_name, host_names, to_pem
+from twinledger.system.credentials.profile import Profile, TrustedNode
+from twinledger.system.files import platform, shells
+from twinledger.system.files.user_files import replace_file
 
 _METHOD: Final = re.compile(r"/?((?:twinledger|grpc\.health)\.v1\.\w+)[/.](\w+)", re.ASCII)
 """The spellings that grpcurl accepts."""

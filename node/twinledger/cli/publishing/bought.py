@@ -12,20 +12,20 @@ from typing import Final
 
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Effect, Ledger, Operation, Permission, Role, Twin, operations
+from twinledger.client.dtdl.parser import parse
 from twinledger.client.internal.connection import redirected
-from twinledger.dtdl.parser import parse
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_path, escape_relationship, path_name
-from twinledger.ledger.names import Section, member_of
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_path, escape_relationship, path_name
+from twinledger.core.ledger.names import Section, member_of
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.models.describing import parts_by_path
+from twinledger.core.twins.models.family import abbreviated_by
+from twinledger.core.twins.models.naming import explicit_name
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.mirror.typed_names import some_names, suggestion
 from twinledger.portal.public.label_choice import PATH, TWIN_PREFIX, LabelChoice
 from twinledger.portal.public.settings import VALUE_PREFIXES, PartRelationship, Publication
-from twinledger.twins.models.describing import parts_by_path
-from twinledger.twins.models.family import abbreviated_by
-from twinledger.twins.models.naming import explicit_name
-from twinledger.twins.models.records import CHECKED_PREFIX
 
 _REPORTED, _SERIES = VALUE_PREFIXES
 _RELATIONSHIP: Final = "relationship/"

@@ -6,13 +6,13 @@ from typing import Final
 from twinledger.cli.publishing.site import Site
 from twinledger.cli.shell import output
 from twinledger.cli.shell.advice import next_command
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.escapes import path_name
-from twinledger.ledger.untrusted import legible_quote
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.ledger.untrusted import legible_quote
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.portal.public.choosing import PublishedValue, Reach
 from twinledger.portal.public.content import VALUES_OF_PART_MAX
 from twinledger.portal.public.settings import PartRelationship, Publication, PublicSettings
-from twinledger.proofs.wording.phrases import plural
 
 _IN_EVERY_PROOF: Final = (
     "A page's proof also shows the twin's id, owner and model, its numbers of updates and"

@@ -16,7 +16,7 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json
 from twinledger.client import Ledger
-from twinledger.ledger.escapes import path_name
+from twinledger.core.ledger.escapes import path_name
 from twinledger.portal.public import settings
 from twinledger.portal.public.label_choice import LabelChoice
 from twinledger.portal.public.settings import Publication, PublicSettings

@@ -26,14 +26,14 @@ from twinledger.cli.shell.output import (
     print_table,
     wants_json,
 )
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.escapes import path_name
-from twinledger.ledger.json_form import to_json
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.portal.public import addresses, choosing
 from twinledger.portal.public.label_choice import LabelChoice, choice_of
 from twinledger.portal.web.tls import server_context
-from twinledger.proofs.wording.phrases import plural
 
 
 @click.group(

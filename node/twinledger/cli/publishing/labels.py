@@ -12,7 +12,7 @@ from typing import Final
 import click
 import segno
 
-from twinledger.exchange.tables.cells import may_be_formula
+from twinledger.core.inputs.cells import may_be_formula
 
 _WIDTH: Final = 400
 """In tenths of a millimetre, like all sizes of a label."""

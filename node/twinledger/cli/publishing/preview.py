@@ -11,8 +11,8 @@ from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_sentence, print_table, wants_json
-from twinledger.ledger.json_form import value_to_json
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.json_form import value_to_json
+from twinledger.core.ledger.untrusted import printable
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public.content import Blank, PublicContent, PublicTwin, public_content
 from twinledger.portal.public.words import MISSING, NOTHING_PUBLISHED, Words

@@ -16,15 +16,15 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.files import durable
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import twin_name
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import twin_name
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public import choosing
 from twinledger.portal.public.settings import PublicSettings
-from twinledger.proofs.wording.phrases import plural
+from twinledger.system.files import durable
+from twinledger.system.files.user_files import errors_naming
 
 _LABELS_MAX: Final = FORMATS[".csv"].labels_max
 

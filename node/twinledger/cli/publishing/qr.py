@@ -10,8 +10,8 @@ from twinledger.cli.shell.completion import complete_twin_id
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.files.extras import needing_extra
-from twinledger.ledger.escapes import escape_prefix, escape_twin_id
+from twinledger.core.ledger.escapes import escape_prefix, escape_twin_id
+from twinledger.system.files.extras import needing_extra
 
 
 @exampled_command(

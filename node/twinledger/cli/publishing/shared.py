@@ -13,8 +13,8 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.ledger.escapes import escape_path
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.typed_names import split_names
 from twinledger.portal.public.settings import (
     NORMAL_MAX,

@@ -12,15 +12,15 @@ from twinledger.cli.mirror.asking import MirrorReader, mirror_reader
 from twinledger.cli.mirror.options import DEFAULT_FOLDER, Files, source_of
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.records import TwinRecord
 from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public import addresses, settings
 from twinledger.portal.public.content import has_page
 from twinledger.portal.public.settings import PublicSettings
-from twinledger.twins.records import TwinRecord
 
 _POLL_SECONDS: Final = 0.1
 _NOTICE_SECONDS: Final = 3.5

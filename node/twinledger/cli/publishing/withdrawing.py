@@ -19,13 +19,13 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import Ledger
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.models.family import abbreviated_by
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public.settings import PublicSettings, Selection
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.family import abbreviated_by
 
 _LEDGER_SECONDS_MAX: Final = 5.0
 """A mirror's own pages can be withdrawn while no node answers."""

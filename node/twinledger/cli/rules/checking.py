@@ -14,14 +14,21 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import explains, print_json, print_notes, print_table, wants_json
 from twinledger.client import InvalidDocuments
+from twinledger.client.dtdl.parser import parse
 from twinledger.client.internal.governing import read_rule_file
 from twinledger.client.internal.writing import read_documents
-from twinledger.dtdl.parser import parse
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.wording.phrases import plural
-from twinledger.rule_text import Checked, InvalidRule, Problem, check_rule, models_named, outline
-from twinledger.twins.models.naming import ModelNames
+from twinledger.client.rule_text import (
+    Checked,
+    InvalidRule,
+    Problem,
+    check_rule,
+    models_named,
+    outline,
+)
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.models.naming import ModelNames
 
 file_argument = click.argument("file", type=FILE)
 

@@ -31,13 +31,13 @@ from twinledger.client.internal.governing import (
     obligations,
 )
 from twinledger.client.internal.reading import RuleVersion
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.untrusted import printable
-from twinledger.rule_text.explaining import protection_sentences
-from twinledger.twins.models.naming import is_free_label
-from twinledger.twins.rules.printing import offer_text, print_protected
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.client.rule_text.explaining import protection_sentences
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.twins.models.naming import is_free_label
+from twinledger.core.twins.rules.printing import offer_text, print_protected
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 _COLUMNS: Final = ("RULE", "KIND", "EDITION", "FOR", "TERMS")

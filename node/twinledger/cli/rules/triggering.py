@@ -10,8 +10,8 @@ from twinledger.cli.shell.output import print_json, print_sentence, wants_json, 
 from twinledger.cli.shell.rendering import event_lines
 from twinledger.client import FanOutProgress
 from twinledger.client.internal.governing import REFUSED_TWINS
-from twinledger.ledger.json_form import to_json
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.proofs.wording.phrases import plural
 
 
 @exampled_command(example="twinledger rule trigger maker/recall --twin lot-7 --devnet D")

@@ -17,14 +17,14 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client.internal.governing import read_rule_file
-from twinledger.ledger.escapes import escape_twin_id, with_own_names
-from twinledger.ledger.untrusted import printable
+from twinledger.client.rule_text import InvalidRule
+from twinledger.core.ledger.escapes import escape_twin_id, with_own_names
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording import phrases
 from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.reading.paging import PAGE_MAX
 from twinledger.mirror.trials.answers import OutcomeKind, Trial, TrialEpisode, UncheckedStretch
 from twinledger.mirror.trials.replaying import try_rule
-from twinledger.proofs.wording import phrases
-from twinledger.rule_text import InvalidRule
 
 _VERSION: Final = re.compile(r"([^/]+/)?[^/]+@[0-9]+")
 _HEADLINES: Final = {

@@ -12,9 +12,9 @@ from typing import Any, Final
 
 import click
 
-from twinledger.files import shells
-from twinledger.ledger.catalogue.steps import INLINE, Step, fill_in
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.catalogue.steps import INLINE, Step, fill_in
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.system.files import shells
 
 DEVNET_VARIABLE: Final = "TWINLEDGER_DEVNET"
 PROFILE_VARIABLE: Final = "TWINLEDGER_PROFILE"

@@ -9,21 +9,21 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from twinledger.client import PropertyValue
-from twinledger.inputs.durations import WAIT, read_duration
-from twinledger.inputs.times import block_time, missing_zone, read_time, wall_time
-from twinledger.inputs.values import read_value
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_path
-from twinledger.ledger.limits import SECOND_US
+from twinledger.core.inputs.durations import WAIT, read_duration
+from twinledger.core.inputs.times import block_time, missing_zone, read_time, wall_time
+from twinledger.core.inputs.values import read_value
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.ledger.limits import SECOND_US
 
 if TYPE_CHECKING:
     from twinledger.cli.shell import profiles
-    from twinledger.inputs import zones
+    from twinledger.core.inputs import zones
 else:
     profiles = deferred("twinledger.cli.shell.profiles")
-    zones = deferred("twinledger.inputs.zones")
+    zones = deferred("twinledger.core.inputs.zones")
 
 _ASSIGNMENT: Final = re.compile(r"[^=+:-][^=:]*=")
 """Looks like PATH=VALUE. A reference designation such as =A1+B2=C3 does not, nor does a URL."""

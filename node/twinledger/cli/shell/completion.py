@@ -10,11 +10,11 @@ import click
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Target, find_target
 from twinledger.client import connect
-from twinledger.credentials.external.reference import needs_pin
-from twinledger.credentials.key_files import passphrase_of_environment
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_twin_id
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.system.credentials.external.reference import needs_pin
+from twinledger.system.credentials.key_files import passphrase_of_environment
 
 _IDS_MAX: Final = 200
 _WAITING_SECONDS: Final = 2.0

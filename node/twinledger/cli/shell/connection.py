@@ -35,15 +35,15 @@ from twinledger.client import (
     TransactionReceipt,
     connect,
 )
-from twinledger.client.internal.connection import NO_ANSWER
-from twinledger.credentials.external.key import ExternalKey
-from twinledger.credentials.key_files import AskPassphrase
+from twinledger.core.ledger import names
+from twinledger.core.ledger.catalogue.steps import PROGRAM, Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.receipt import EventKind
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path
-from twinledger.ledger import names
-from twinledger.ledger.catalogue.steps import PROGRAM, Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.receipt import EventKind
+from twinledger.system.credentials.external.key import ExternalKey
+from twinledger.system.credentials.key_files import AskPassphrase
+from twinledger.system.rpc import NO_ANSWER
 
 _UNCERTIFIED_WARNING: Final = (
     "Warning: what can be proven is old. A node has reached block {}, but not enough members' "

@@ -14,9 +14,9 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.rendering import event_lines, print_differences
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt
-from twinledger.ledger.escapes import twin_name
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.escapes import twin_name
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.untrusted import printable
 
 dry_run_option = click.option(
     "--dry-run",

@@ -8,7 +8,7 @@ import click
 
 from twinledger.cli.shell.advice import completed, forget_option
 from twinledger.cli.shell.output import print_sentence, wants_json, warnings_json
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 
 def report(error: LedgerError) -> None:
@@ -42,7 +42,7 @@ def error_json(error: LedgerError) -> dict[str, object]:
 @contextmanager
 def storage_errors() -> Iterator[None]:
     """Turns a StorageFailure into the LedgerError with the same code."""
-    from twinledger.storage.disk.failure import StorageFailure  # needs the extra `node`
+    from twinledger.server.storage.disk.failure import StorageFailure  # needs the extra `node`
 
     try:
         yield

@@ -1,7 +1,6 @@
 """A group of commands whose modules are imported when they run, not when they are listed."""
 
 import errno
-from collections.abc import Callable
 from importlib import import_module
 from typing import Any, Final
 
@@ -11,9 +10,9 @@ from click.shell_completion import CompletionItem
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import report
 from twinledger.cli.shell.output import repeat_warnings, sdk_warnings_printed, use_json, wants_json
-from twinledger.files.extras import missing_extra, require_platform
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.system.files.extras import missing_extra, require_platform
 
 _OUTPUT_ERRORS: Final = {
     errno.ENOSPC: Code.DISK_FULL,
@@ -39,12 +38,7 @@ class LazyCommand:
 
 
 class LazyGroup(ExampledGroup):
-    """A group of lazy commands; the outermost group also reports errors.
-
-    Attributes:
-        when_loaded: For some commands, a function that adds to the command once it is imported.
-        hidden_commands: The functions that make the commands that no help lists.
-    """
+    """A group of lazy commands; the outermost group also reports errors."""
 
     def __init__(
         self,
@@ -56,8 +50,6 @@ class LazyGroup(ExampledGroup):
         """The help has the order of `lazy_commands`. A shell's hints are their lines of help."""
         super().__init__(*args, **kwargs)
         self._lazy_commands, self._shortens_hints = lazy_commands, shortens_hints
-        self.when_loaded: dict[str, Callable[[Any], None]] = {}
-        self.hidden_commands: dict[str, Callable[[], click.Command]] = {}
 
     def list_commands(self, _ctx: click.Context) -> list[str]:
         """Returns the names in the order of the table."""
@@ -71,7 +63,7 @@ class LazyGroup(ExampledGroup):
         """
         entry = self._lazy_commands.get(cmd_name)
         if entry is None:
-            return self.hidden_commands[cmd_name]() if cmd_name in self.hidden_commands else None
+            return None
         require_platform(entry.extra)
         module, _, function = entry.source.partition(":")
         function = function or cmd_name.replace("-", "_")
@@ -81,8 +73,6 @@ class LazyGroup(ExampledGroup):
             raise missing_extra(entry.extra, error) from error
         if not isinstance(command, click.Command):
             raise LedgerError(Code.INTERNAL, f"{module}.{function} is no command")
-        if extend := self.when_loaded.pop(cmd_name, None):
-            extend(command)
         return command
 
     def summary(self, name: str) -> str:

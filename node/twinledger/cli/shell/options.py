@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import click
 
-from twinledger.files import shells
+from twinledger.system.files import shells
 
 EVERYDAY: Final = "Options"
 ASKING: Final = "If others must agree"

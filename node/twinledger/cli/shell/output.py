@@ -11,11 +11,11 @@ import click
 
 from twinledger.cli.shell.advice import completed
 from twinledger.client.internal.connection import redirected
-from twinledger.inputs.findings import Finding, Weight, reported
-from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import legible_quote, printable
-from twinledger.proofs.wording import phrases
+from twinledger.core.inputs.findings import Finding, Weight, reported
+from twinledger.core.ledger.escapes import path_name, relationship_name, with_own_names
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.untrusted import legible_quote, printable
+from twinledger.core.proofs.wording import phrases
 
 COLUMN_WIDTH_MAX: Final = 80
 _JSON: Final = "twinledger.cli.json"

@@ -7,9 +7,13 @@ from typing import Any, Final
 
 import click
 
-from twinledger.credentials.external.reference import needs_pin
-from twinledger.credentials.key_files import FILE_VARIABLE, VARIABLE, passphrase_of_environment
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.credentials.external.reference import needs_pin
+from twinledger.system.credentials.key_files import (
+    FILE_VARIABLE,
+    VARIABLE,
+    passphrase_of_environment,
+)
 
 _SERVED_AS_PIN: Final = "twinledger.cli.served_as_pin"
 

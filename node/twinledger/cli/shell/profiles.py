@@ -7,8 +7,8 @@ import click
 
 from twinledger.cli.shell.advice import DEVNET_VARIABLE, PROFILE_VARIABLE
 from twinledger.client import Profile
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.devnet.layout import Layout
-from twinledger.ledger.errors import Code, LedgerError
 
 
 def find_trusted(devnet: Path | None, profile: Path | None) -> Profile:

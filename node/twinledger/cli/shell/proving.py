@@ -11,8 +11,8 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.client import Proof, Question, TrustedHead
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.proofs.wording.phrases import plural
 
 
 def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:

@@ -18,21 +18,21 @@ from twinledger.client import (
     TransactionReceipt,
 )
 from twinledger.client.internal.reading import some
-from twinledger.inputs.findings import Finding
-from twinledger.ledger import json_form
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.escapes import path_name, relationship_name, twin_name, with_own_names
-from twinledger.ledger.receipt import UNKNOWN_DURATION, Firing
-from twinledger.ledger.untrusted import legible_quote, printable, shortened
-from twinledger.proofs.wording.phrases import plural, without_escapes
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger import json_form
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.escapes import path_name, relationship_name, twin_name, with_own_names
+from twinledger.core.ledger.receipt import UNKNOWN_DURATION, Firing
+from twinledger.core.ledger.untrusted import legible_quote, printable, shortened
+from twinledger.core.proofs.wording.phrases import plural, without_escapes
 from twinledger.v1 import access_pb2
 
 if TYPE_CHECKING:
-    from twinledger.proofs.wording import catalogue
-    from twinledger.twins import fleets
+    from twinledger.core.proofs.wording import catalogue
+    from twinledger.core.twins import fleets
 else:
-    catalogue = deferred("twinledger.proofs.wording.catalogue")
-    fleets = deferred("twinledger.twins.fleets")
+    catalogue = deferred("twinledger.core.proofs.wording.catalogue")
+    fleets = deferred("twinledger.core.twins.fleets")
 
 _SUMMARY_LENGTH_MAX: Final = 300
 _PARTS_MAX: Final = 5

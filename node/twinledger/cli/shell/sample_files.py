@@ -16,11 +16,8 @@ from itertools import chain, product
 from pathlib import Path
 from typing import Final
 
-from twinledger.cli.shell.series_questions import all_questions
-from twinledger.client import PropertyValue
-from twinledger.client.internal.writing import sample_of
-from twinledger.exchange.questions import questions_of
-from twinledger.exchange.records import (
+from twinledger.bulk.questions import questions_of
+from twinledger.bulk.records import (
     PRIVATE_COLUMNS,
     Gaps,
     Loss,
@@ -32,8 +29,8 @@ from twinledger.exchange.records import (
     advised_options,
     code_of,
 )
-from twinledger.exchange.tables import values
-from twinledger.exchange.tables.cells import (
+from twinledger.bulk.tables import values
+from twinledger.core.inputs.cells import (
     GAPS_AMONG_NUMBERS,
     NAN_OF_WINDOWS,
     SHEET_ERROR,
@@ -42,10 +39,10 @@ from twinledger.exchange.tables.cells import (
     kind_of,
     written,
 )
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.reading import open_table
-from twinledger.exchange.tables.samples.reader import SampleReader
-from twinledger.exchange.tables.table import (
+from twinledger.bulk.tables.mapping import TableMapping
+from twinledger.bulk.tables.reading import open_table
+from twinledger.bulk.tables.samples.reader import SampleReader
+from twinledger.bulk.tables.table import (
     WRONG_WIDTH,
     Block,
     Table,
@@ -54,23 +51,26 @@ from twinledger.exchange.tables.table import (
     folded,
     quoted,
 )
-from twinledger.exchange.tables.text.code_pages import WESTERN
-from twinledger.exchange.tables.text.delimited import NO_LINE_END
-from twinledger.exchange.tables.text.wrappers import unwrapped
-from twinledger.exchange.tables.times import reader as times
-from twinledger.exchange.tables.times.stated_zones import stated_zone
-from twinledger.exchange.temporary import TemporaryFolder, delete_abandoned
-from twinledger.files.text import as_utf8
-from twinledger.files.user_files import errors_naming, read_file
-from twinledger.inputs.dates import looks_like_time
-from twinledger.inputs.headers import beyond_name, unit_in
-from twinledger.inputs.numbers import LOGGER, read_number
-from twinledger.inputs.numerals import numeral_of
-from twinledger.inputs.times import parse_time
-from twinledger.inputs.values import read_sample
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import short_path_name, short_twin_name
-from twinledger.ledger.untrusted import shortened
+from twinledger.bulk.tables.text.code_pages import WESTERN
+from twinledger.bulk.tables.text.delimited import NO_LINE_END
+from twinledger.bulk.tables.text.wrappers import unwrapped
+from twinledger.bulk.tables.times import reader as times
+from twinledger.bulk.tables.times.stated_zones import stated_zone
+from twinledger.bulk.temporary import TemporaryFolder, delete_abandoned
+from twinledger.cli.shell.series_questions import all_questions
+from twinledger.client import PropertyValue
+from twinledger.client.internal.writing import sample_of
+from twinledger.core.inputs.dates import looks_like_time
+from twinledger.core.inputs.headers import beyond_name, unit_in
+from twinledger.core.inputs.numbers import LOGGER, read_number
+from twinledger.core.inputs.numerals import numeral_of
+from twinledger.core.inputs.times import parse_time
+from twinledger.core.inputs.values import read_sample
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import short_path_name, short_twin_name
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.system.files.text import as_utf8
+from twinledger.system.files.user_files import errors_naming, read_file
 
 _FOREIGN_SEPARATOR: Final = re.compile(r"[;|\t]")
 """ISO 8601 would read the date and the value in 2026-03-01;12,5 as a time."""

@@ -23,10 +23,11 @@ from twinledger.client import (
     SignedTransaction,
     TransactionStatus,
 )
-from twinledger.client.internal.connection import cancel_and_wait, session_of
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.writing import Draft, Sender, not_approvable, sender_of, with_sender
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.system.rpc import cancel_and_wait
 
 _WAITING: Final = "Waiting for the outcome of what is in flight. Ctrl-C again stops at once."
 _OF_ASKING: Final = ("ask_approval", "recount_samples")

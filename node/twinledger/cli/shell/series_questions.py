@@ -3,12 +3,12 @@
 import re
 from typing import Final
 
+from twinledger.bulk.questions import FileQuestion, ambiguity
+from twinledger.bulk.tables.asking.inquiries import Reader, inquire
+from twinledger.bulk.tables.mapping import TableMapping
+from twinledger.bulk.tables.table import argument
 from twinledger.cli.shell.table_options import OF_ONE_SERIES
-from twinledger.exchange.questions import FileQuestion, ambiguity
-from twinledger.exchange.tables.asking.inquiries import Reader, inquire
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import argument
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 
 _KNOWN: Final = frozenset(OF_ONE_SERIES)
 

@@ -7,7 +7,7 @@ from typing import Final
 import click
 
 from twinledger.client import Growth
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.proofs.wording.phrases import plural
 
 _HOUR_S: Final = 3600
 _DAYS_MAX: Final = 3650

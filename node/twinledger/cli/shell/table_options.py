@@ -8,9 +8,9 @@ from typing import Any, Final, cast
 
 import click
 
+from twinledger.bulk.option_kinds import REPEATABLE
+from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.cli.shell.options import EVERYDAY, FILE, TABLES, rare_option
-from twinledger.exchange.option_kinds import REPEATABLE
-from twinledger.exchange.tables.mapping import TableMapping
 
 _HELP: Final = {
     "sheet": ("NAME", "The sheet of a spreadsheet; import takes '*' for all."),

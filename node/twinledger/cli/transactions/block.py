@@ -12,10 +12,10 @@ from twinledger.cli.shell.output import print_fields, print_json, print_table, t
 from twinledger.cli.shell.rendering import operations_text, outcome_text
 from twinledger.client import Block, Ledger, Operation
 from twinledger.client.internal.reading import body_of
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, to_json
-from twinledger.ledger.untrusted import printable
-from twinledger.twins.effects import EffectRecord
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json, to_json
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.twins.effects import EffectRecord
 
 _HEAD = "head"
 

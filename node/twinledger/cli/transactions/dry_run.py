@@ -15,8 +15,9 @@ from twinledger.cli.transactions.lines import Line, groups_of
 from twinledger.cli.transactions.report import print_failure
 from twinledger.cli.transactions.screening import Screening
 from twinledger.client import Ledger, LedgerError, Operation, Rejected, Simulation
-from twinledger.client.internal.connection import RETRYABLE, rejected
-from twinledger.ledger.json_form import to_json
+from twinledger.client.internal.connection import rejected
+from twinledger.core.ledger.json_form import to_json
+from twinledger.system.rpc import RETRYABLE
 
 _CREATIONS_BYTES_MAX: Final = 32 * 2**20
 """How much is remembered of the twins that earlier lines would create."""

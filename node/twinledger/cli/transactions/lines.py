@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 import click
 
 from twinledger.client import Code, LedgerError, Operation, operations
-from twinledger.files import platform
-from twinledger.files.text import LineSplitter
-from twinledger.ledger import json_form
+from twinledger.core.ledger import json_form
+from twinledger.system.files import platform
+from twinledger.system.files.text import LineSplitter
 
 _PIECE_BYTES: Final = 65_536
 

@@ -24,11 +24,11 @@ from twinledger.client.internal.writing import (
     private_names,
     stop,
 )
-from twinledger.ledger import names
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.operations.exposure import path_of
-from twinledger.twins.operations.registry import read_operation
+from twinledger.core.ledger import names
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.operations.exposure import path_of
+from twinledger.core.twins.operations.registry import read_operation
 from twinledger.v1.operation_pb2 import UpdateTwin
 
 _GROUP: Final = 32

@@ -38,8 +38,8 @@ from twinledger.client.internal.writing import (
     sign_transaction,
     writer_of,
 )
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.trees.signed_group import TRANSACTIONS_MAX
 
 
 async def submit_lines(

@@ -44,10 +44,10 @@ from twinledger.client import (
 from twinledger.client.internal.connection import session_of, warn
 from twinledger.client.internal.governing import sale_warning
 from twinledger.client.internal.reading import following
-from twinledger.ledger.escapes import escape_key, with_own_names
-from twinledger.ledger.json_form import record_to_json, to_json
-from twinledger.proofs.wording.phrases import listing
-from twinledger.twins.access_rules import AnyRule
+from twinledger.core.ledger.escapes import escape_key, with_own_names
+from twinledger.core.ledger.json_form import record_to_json, to_json
+from twinledger.core.proofs.wording.phrases import listing
+from twinledger.core.twins.access_rules import AnyRule
 
 _GROUNDS: Final = {
     Ground.OWNER_ADMIN: "the owner's admins always administer and read its twins",

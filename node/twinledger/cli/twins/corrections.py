@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
@@ -33,12 +34,11 @@ from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
 from twinledger.client.internal.reading import possible_notices, without_notices
 from twinledger.client.internal.writing import SeriesCorrector, Wanted, withdrawals, writer_of
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.ledger.errors import Code
-from twinledger.ledger.escapes import escape_path, path_name, twin_name
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.receipt import Firing
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.escapes import escape_path, path_name, twin_name
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.receipt import Firing
+from twinledger.core.proofs.wording.phrases import plural
 
 
 @exampled_command(

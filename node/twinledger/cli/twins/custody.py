@@ -39,12 +39,12 @@ from twinledger.client import (
     TransactionReceipt,
 )
 from twinledger.client.internal.writing import reporting, writer_of
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.escapes import escape_relationship, twin_name
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import plural
-from twinledger.queries.handing_over import CONTAINS
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.escapes import escape_relationship, twin_name
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.queries.handing_over import CONTAINS
 
 _REPORTS: Final = {"lost": "has lost it", "unanswered": "does not answer"}
 

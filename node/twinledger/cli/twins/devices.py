@@ -38,10 +38,10 @@ from twinledger.client import (
     Twin,
     operations,
 )
-from twinledger.inputs.fitting import Slot
-from twinledger.inputs.values import read_value
-from twinledger.ledger.escapes import escape_path, path_name
-from twinledger.ledger.untrusted import printable
+from twinledger.core.inputs.fitting import Slot
+from twinledger.core.inputs.values import read_value
+from twinledger.core.ledger.escapes import escape_path, path_name
+from twinledger.core.ledger.untrusted import printable
 
 _NAME = click.argument("name", callback=escaping(partial(unless_assignment, escape_path)))
 

@@ -21,13 +21,10 @@ from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import confirm, print_json, wants_json
 from twinledger.cli.shell.proving import print_condition, save_proof
 from twinledger.client import Proof, Question
-from twinledger.files import platform
-from twinledger.files.extras import missing_extra
-from twinledger.files.user_files import write_new_file
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import to_json
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
 from twinledger.mirror.cases.request import (
     KILOBYTES,
     KILOBYTES_MAX,
@@ -36,6 +33,9 @@ from twinledger.mirror.cases.request import (
     CaseRequest,
 )
 from twinledger.mirror.typed_names import split_names
+from twinledger.system.files import platform
+from twinledger.system.files.extras import missing_extra
+from twinledger.system.files.user_files import write_new_file
 
 _STEM_LENGTH_MAX = 100
 

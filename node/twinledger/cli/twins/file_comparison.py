@@ -4,15 +4,15 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
+from twinledger.bulk.importing.samples.classifying import Clash, Dialect, classify
+from twinledger.core.inputs.cells import value_label
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
 from twinledger.client.internal import writing
 from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.reading import FormerSamples, former_samples, sample_identity
-from twinledger.client.internal.writing import Clash, Dialect, classify
-from twinledger.exchange.tables.cells import value_label
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
 
 _DIALECT: Final = Dialect(partial(sample_identity, 0))
 _ENDINGS: Final = {

@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from twinledger.client import Code, Ledger, PropertyValue, Twin
 from twinledger.client.internal.writing import planner_of
-from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.values import read_sample, read_value
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import LedgerError, suppress_codes
-from twinledger.ledger.escapes import path_name
-from twinledger.ledger.untrusted import excerpt, shortened
-from twinledger.twins.models.describing import unit_at
+from twinledger.core.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.inputs.values import read_sample, read_value
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.ledger.untrusted import excerpt, shortened
+from twinledger.core.twins.models.describing import unit_at
 
 if TYPE_CHECKING:
-    from twinledger.inputs import digits
+    from twinledger.core.inputs import digits
 else:
-    digits = deferred("twinledger.inputs.digits")
+    digits = deferred("twinledger.core.inputs.digits")
 
 Values: TypeAlias = dict[str, PropertyValue]
 _NOTHING_SENT: Final = "Nothing was sent."

@@ -28,14 +28,14 @@ from twinledger.client import (
     TrustedHead,
     proofs,
 )
-from twinledger.inputs.steps import hour_bound
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.content.reference import FILE
-from twinledger.ledger.escapes import escape_key, escape_path
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.names import Section
-from twinledger.twins.content.records import content_leaf_key
-from twinledger.twins.state_kinds import TABLE
+from twinledger.core.inputs.steps import hour_bound
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.content.reference import FILE
+from twinledger.core.ledger.escapes import escape_key, escape_path
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.ledger.names import Section
+from twinledger.core.twins.content.records import content_leaf_key
+from twinledger.core.twins.state_kinds import TABLE
 
 _NOTABLY_OLDER_US: Final = 10 * MINUTE_US
 

@@ -13,10 +13,10 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Target
 from twinledger.client import Ledger, LedgerError
 from twinledger.client.internal.connection import warn
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.escapes import twin_name
-from twinledger.ledger.names import TwinId
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.escapes import twin_name
+from twinledger.core.ledger.names import TwinId
 
 if TYPE_CHECKING:
     from twinledger.portal.public.settings import PublicSettings

@@ -38,15 +38,15 @@ from twinledger.client import (
     TwinSummary,
     TwinUpdate,
 )
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code
-from twinledger.ledger.escapes import escape_path, name_entry, path_name
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording import phrases
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.private.retention import retention_text, retentions_of
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.escapes import escape_path, name_entry, path_name
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording import phrases
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.private.retention import retention_text, retentions_of
 
 if TYPE_CHECKING:
     from twinledger.cli.twins import devices

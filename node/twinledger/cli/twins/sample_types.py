@@ -2,20 +2,20 @@
 
 from dataclasses import replace
 
+from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.client import Ledger, PropertyValue, Samples
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import planner_of
-from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
-from twinledger.inputs.digits import is_in_doubt, may_be_padding
-from twinledger.inputs.findings import Finding
-from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.headers import is_mere_word, unit_under
-from twinledger.inputs.units import SAME, quoted_unit, to_model, unit_note
-from twinledger.inputs.values import read_value
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import path_name
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.digits import is_in_doubt, may_be_padding
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.inputs.headers import is_mere_word, unit_under
+from twinledger.core.inputs.units import SAME, quoted_unit, to_model, unit_note
+from twinledger.core.inputs.values import read_value
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.ledger.untrusted import excerpt
 
 
 def check_readable(source: SampleSource) -> None:

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from twinledger.bulk.tables.mapping import TableMapping
+from twinledger.core.inputs.series_file import sample_lines
 from twinledger.cli.content.arguments import private_series_options
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask, submit
@@ -65,13 +67,11 @@ from twinledger.client.internal.writing import (
     readings,
     refused_row,
 )
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.series_file import sample_lines
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_path, path_name, twin_name
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_path, path_name, twin_name
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import plural
 
 if TYPE_CHECKING:
     from twinledger.client.internal.writing import PrivateWrite

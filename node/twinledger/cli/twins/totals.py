@@ -21,13 +21,13 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
-from twinledger.inputs.steps import check_hours, hour_bound
-from twinledger.inputs.zones import local_text, zone_name, zone_named
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.escapes import escape_path
-from twinledger.proofs.series.gaps import ABSENCES, merged
-from twinledger.proofs.wording.phrases import rounded
-from twinledger.twins.series.totals import hour_text
+from twinledger.core.inputs.steps import check_hours, hour_bound
+from twinledger.core.inputs.zones import local_text, zone_name, zone_named
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.proofs.series.gaps import ABSENCES, merged
+from twinledger.core.proofs.wording.phrases import rounded
+from twinledger.core.twins.series.totals import hour_text
 
 
 def _zone_of(_ctx: click.Context, _parameter: click.Parameter, name: str | None) -> tzinfo | None:

@@ -41,13 +41,13 @@ from twinledger.client import (
 )
 from twinledger.client.internal import writing
 from twinledger.client.internal.writing import consenting, planner_of, writer_of
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.inputs.fitting import Slot
-from twinledger.inputs.values import read_sample
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.names import Section, member_of
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.inputs.fitting import Slot
+from twinledger.core.inputs.values import read_sample
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id, twin_name
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.names import Section, member_of
 
 if TYPE_CHECKING:
     from twinledger.cli.twins import public_page

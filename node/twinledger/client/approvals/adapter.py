@@ -15,8 +15,8 @@ from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.records.approvals import AskedApproval, AskingTerms
 from twinledger.client.sending.asking import ADAPTER
-from twinledger.credentials.identity import Identity
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.credentials.identity import Identity
 
 
 class _Asked(BaseException):

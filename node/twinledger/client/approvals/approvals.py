@@ -4,8 +4,6 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.client import operations
 from twinledger.client.approvals.adapter import asking
 from twinledger.client.approvals.asker import Asker
@@ -36,11 +34,13 @@ from twinledger.client.records.approvals import (
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import member_of
-from twinledger.ledger.receipt import EventKind
-from twinledger.twins.approvals import ApprovalStatus
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import member_of
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.approvals import ApprovalStatus
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Count, FiniteSeconds, Seconds
 
 _ENDINGS: Final = {
     EventKind.APPROVAL_EXECUTED: ApprovalStatus.EXECUTED,

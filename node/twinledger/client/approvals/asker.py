@@ -32,14 +32,14 @@ from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.plain_values import PlainValues
 from twinledger.client.wire import request
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import SECOND_US
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import moment
-from twinledger.twins.approvals import LIFETIME_US_MAX
-from twinledger.twins.operations.registry import read_operation
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import moment
+from twinledger.core.twins.approvals import LIFETIME_US_MAX
+from twinledger.core.twins.operations.registry import read_operation
+from twinledger.system.credentials.identity import Identity
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.operation_pb2 import AskApproval
 

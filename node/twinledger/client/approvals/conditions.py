@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 
 from twinledger.client.operations import Operation
 from twinledger.client.records.custody import TwinCondition
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
-from twinledger.queries.handing_over import moves_in
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import listing, moment, name, names, plural, value
+from twinledger.core.queries.handing_over import moves_in
 
 
 def alarm_sentences(condition: TwinCondition) -> Iterator[str]:

@@ -9,10 +9,10 @@ from twinledger.client.plans.consequences.rule_rights import visible_policy
 from twinledger.client.plans.consequences.terms import kept_content, kept_series
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.json_form import to_json
-from twinledger.proofs.wording.phrases import listing
-from twinledger.twins.access_rules import Effect, Rule, SignOff, in_force
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.proofs.wording.phrases import listing
+from twinledger.core.twins.access_rules import Effect, Rule, SignOff, in_force
 
 _TWINS_MAX: Final = 20
 

@@ -3,7 +3,6 @@
 from collections.abc import AsyncGenerator, Sequence
 from functools import partial
 
-from twinledger.client.connection.failures import from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
@@ -12,8 +11,9 @@ from twinledger.client.reading.verified_access import state_unless_denied
 from twinledger.client.records.approvals import Approval, ApprovalPreview
 from twinledger.client.records.custody import TwinCondition
 from twinledger.client.wire import PAGE_SIZE, request
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.approvals import COUNT_KEY, ApprovalStatus, approval_count, approval_key
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.approvals import COUNT_KEY, ApprovalStatus, approval_count, approval_key
+from twinledger.system.rpc import from_answer
 from twinledger.v1 import consortium_service_pb2 as pb
 
 

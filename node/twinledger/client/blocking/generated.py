@@ -19,17 +19,9 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Self
 
-from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import (
-    UNCHECKED,
-    Between,
-    Count,
-    FiniteSeconds,
-    Microseconds,
-    Seconds,
-    Time,
-)
-from twinledger.arguments.names import KeyName, LinkName, PathName, TwinName, TwinPrefix
+from twinledger.bulk.exporting.result import Export, ExportProgress
+from twinledger.bulk.importing.imports import Imports
+from twinledger.bulk.importing.plan import ImportPlan, ImportResult, ProgressCallback
 from twinledger.client.access import AccessControl
 from twinledger.client.alarms import ClosedAlarms
 from twinledger.client.approvals.adapter import asked_by
@@ -43,10 +35,7 @@ from twinledger.client.correcting.corrector import Corrected
 from twinledger.client.custody import CustodyChanges, HandOver
 from twinledger.client.delivery.batcher import Batcher
 from twinledger.client.delivery.window import TransactionResult
-from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.identities import Identities
-from twinledger.client.importing.imports import Imports
-from twinledger.client.importing.plan import ImportPlan, ImportResult, ProgressCallback
 from twinledger.client.ledger import WINDOW, Ledger, Source
 from twinledger.client.models import AddedModels, Document, Interfaces, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
@@ -66,7 +55,7 @@ from twinledger.client.records.approvals import (
     AskedApproval,
     AskingTerms,
 )
-from twinledger.client.records.chain import Block, Head, NodeStatus
+from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.content import (
     ContentStatus,
@@ -83,6 +72,7 @@ from twinledger.client.records.rules import FanOutProgress, RuleRecord, Triggere
 from twinledger.client.records.shortenings import Shortening
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
+from twinledger.client.rule_text import Checked
 from twinledger.client.rules import AddedRule, RuleRegistry, RuleSource
 from twinledger.client.samples import Pairs, Samples
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
@@ -98,27 +88,38 @@ from twinledger.client.typed.parts import (
     TypedTwin,
 )
 from twinledger.client.wire import PropertyValue, Value
-from twinledger.consortium.governance.proposals import Proposal
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.content.reference import Reference
-from twinledger.ledger.heads.endorsement import KeyEndorsement
-from twinledger.ledger.names import Section
-from twinledger.ledger.roles import Role
-from twinledger.predictions.form import ModelHash, PredictionInput
-from twinledger.queries.handing_over import CONTAINS
-from twinledger.queries.trace import MAX_TWINS, Direction
-from twinledger.rule_text import Checked
-from twinledger.twins.access_rules import Effect, FleetRule, Permission
-from twinledger.twins.commands import Command
-from twinledger.twins.content.records import Content
-from twinledger.twins.models import ModelRecord
-from twinledger.twins.private.defaults import PrivateModel
-from twinledger.twins.series.corrections import Correction, SampleChange
-from twinledger.twins.series.range_totals import Totals
+from twinledger.core.consortium.governance.proposals import Proposal
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.content.reference import Reference
+from twinledger.core.ledger.heads.endorsement import KeyEndorsement
+from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.roles import Role
+from twinledger.core.predictions.form import ModelHash, PredictionInput
+from twinledger.core.queries.handing_over import CONTAINS
+from twinledger.core.queries.trace import MAX_TWINS, Direction
+from twinledger.core.twins.access_rules import Effect, FleetRule, Permission
+from twinledger.core.twins.commands import Command
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.models import ModelRecord
+from twinledger.core.twins.private.defaults import PrivateModel
+from twinledger.core.twins.series.corrections import Correction, SampleChange
+from twinledger.core.twins.series.range_totals import Totals
+from twinledger.system.arguments.checking import checked
+from twinledger.system.arguments.forms import (
+    UNCHECKED,
+    Between,
+    Count,
+    FiniteSeconds,
+    Microseconds,
+    Seconds,
+    Time,
+)
+from twinledger.system.arguments.names import KeyName, LinkName, PathName, TwinName, TwinPrefix
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.node_status import NodeStatus
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 

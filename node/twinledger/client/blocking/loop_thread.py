@@ -12,15 +12,16 @@ from contextlib import AbstractAsyncContextManager, ExitStack, closing, contextm
 from itertools import islice
 from typing import Any, Final, NoReturn, Self, cast
 
-from twinledger.arguments.forks import forked
-from twinledger.client.connection.failures import cancel_and_wait, client_closed
+from twinledger.client.connection.failures import client_closed
 from twinledger.client.connection.warning import from_this_line
 from twinledger.client.delivery.pipeline import Pipeline
 from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.sending.signing import Draft
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
-from twinledger.files import platform
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.arguments.forks import forked
+from twinledger.system.files import platform
+from twinledger.system.rpc import cancel_and_wait
 
 _CHUNK: Final = 64
 _CHUNK_SECONDS: Final = 0.02

@@ -9,7 +9,7 @@ from typing import Final
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import NotSigned
 from twinledger.client.connection.nodes import Nodes, RemoteNode
-from twinledger.ledger.errors import Code, summary_of
+from twinledger.core.ledger.errors import Code, summary_of
 
 _ROUNDS_MAX: Final = 3
 SLOW_ROUND_SECONDS: Final = 1.0

@@ -16,23 +16,25 @@ from dataclasses import dataclass
 from typing import Final, cast
 
 from twinledger.client.connection.failures import (
-    NO_ANSWER,
-    NOT_STORED,
-    REFUSED_FOR_NOW,
-    RETRYABLE,
     KeptOut,
     NoEffect,
-    NotAccepted,
-    NotReached,
     NotSigned,
     NotTrusted,
     Rejected,
     Unconfirmed,
+)
+from twinledger.client.connection.nodes import Nodes, RemoteNode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.rpc import (
+    NO_ANSWER,
+    NOT_STORED,
+    REFUSED_FOR_NOW,
+    RETRYABLE,
+    NotAccepted,
+    NotReached,
     cancel_and_wait,
     from_answer,
 )
-from twinledger.client.connection.nodes import Nodes, RemoteNode
-from twinledger.ledger.errors import Code, LedgerError
 
 ATTEMPT_SECONDS: Final = 10.0
 """The timeout for one node, which may be cut off from the others without knowing it yet."""

@@ -9,8 +9,8 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.read_token import CLOCK_SKEW_US
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.read_token import CLOCK_SKEW_US
 
 LIFETIME_US: Final = 300_000_000
 """The default lifetime of a transaction, if the consortium's limit allows it."""

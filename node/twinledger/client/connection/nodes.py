@@ -8,18 +8,19 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import grpc.aio
 
-from twinledger.arguments.forks import refuse_if_forked
-from twinledger.client.connection.failures import cancel_and_wait, client_closed
+from twinledger.client.connection.failures import client_closed
 from twinledger.client.connection.read_stream import ReadStream
 from twinledger.client.connection.read_tokens import ReadTokens, TokenChannel
 from twinledger.client.connection.shared_reads import SharedReads
-from twinledger.credentials.certificate_bytes import fingerprint
-from twinledger.credentials.channels import is_connected, open_channel
-from twinledger.credentials.profile import Profile
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.names import owner_of
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.names import owner_of
+from twinledger.system.arguments.forks import refuse_if_forked
+from twinledger.system.credentials.certificate_bytes import fingerprint
+from twinledger.system.credentials.channels import is_connected, open_channel
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.rpc import cancel_and_wait
 from twinledger.v1.consortium_service_pb2_grpc import ConsortiumServiceStub
 from twinledger.v1.content_service_pb2_grpc import ContentServiceStub
 from twinledger.v1.ledger_service_pb2 import ProveRequest, ProveResponse, TwinClaim
@@ -30,10 +31,10 @@ from twinledger.v1.twin_service_pb2 import GetTwinRequest, GetTwinResponse
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 if TYPE_CHECKING:
-    from twinledger.credentials import diagnosis
+    from twinledger.system.credentials import diagnosis
     from twinledger.v1 import segment_service_pb2_grpc as segment_stubs
 else:
-    diagnosis = deferred("twinledger.credentials.diagnosis")
+    diagnosis = deferred("twinledger.system.credentials.diagnosis")
     segment_stubs = deferred("twinledger.v1.segment_service_pb2_grpc")
 
 if TYPE_CHECKING:

@@ -17,7 +17,8 @@ from typing import Any, Final, cast
 import grpc.aio
 from google.protobuf.message import Message
 
-from twinledger.client.connection.failures import deadline_exceeded, end_if_cancelled
+from twinledger.client.connection.failures import deadline_exceeded
+from twinledger.system.rpc import end_if_cancelled
 
 RAPID_READS: Final = 16
 RAPID_SECONDS: Final = 0.5

@@ -12,16 +12,16 @@ import grpc.aio
 
 from twinledger.client.connection.failures import NotSigned
 from twinledger.client.connection.slow_keys import LateCall, in_thread, is_slow, turn_of
-from twinledger.consortium.governance.protocol import NEWEST_VERSION
-from twinledger.credentials.identity import Identity
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.read_token import (
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.read_token import (
     BOOTSTRAP_METHOD,
     METADATA_KEY,
     PROTOCOL_METADATA_KEY,
     make_token,
 )
+from twinledger.system.credentials.identity import Identity
 
 _RENEW_SECONDS: Final = 20.0
 """A token is reused for a third of its lifetime, which leaves the rest for clock skew."""

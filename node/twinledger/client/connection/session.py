@@ -13,11 +13,11 @@ from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
 from twinledger.client.connection.shared_streams import SharedStreams
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.consortium.governance.protocol import Protocol
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.core.consortium.governance.protocol import Protocol
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.profile import Profile
 from twinledger.v1 import ledger_service_pb2
 
 TIMEOUT_SECONDS: Final = 30.0

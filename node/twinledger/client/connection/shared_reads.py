@@ -16,7 +16,8 @@ from typing import Final
 
 import grpc.aio
 
-from twinledger.client.connection.failures import RETRYABLE, deadline_exceeded, from_rpc
+from twinledger.client.connection.failures import deadline_exceeded
+from twinledger.system.rpc import RETRYABLE, from_rpc
 
 READS_MAX: Final = 64
 """The most reads in one call. A node accepts 100."""

@@ -19,20 +19,20 @@ from typing import TYPE_CHECKING, Final
 import grpc.aio
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
-from twinledger.client.connection.failures import (
+from twinledger.client.connection.failures import deadline_exceeded
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.slow_keys import started
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import RANGES
+from twinledger.system.rpc import (
     FinalStatus,
     NotAccepted,
     NotReached,
     cancel_and_wait,
-    deadline_exceeded,
     from_answer,
     from_message,
     is_unread,
 )
-from twinledger.client.connection.nodes import RemoteNode
-from twinledger.client.connection.slow_keys import started
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import RANGES
 from twinledger.v1 import ledger_service_pb2 as pb
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any, cast
 
-from twinledger.credentials.external.key import ExternalKey
-from twinledger.credentials.identity import Identity
+from twinledger.system.credentials.external.key import ExternalKey
+from twinledger.system.credentials.identity import Identity
 
 
 def is_slow(identity: Identity) -> bool:

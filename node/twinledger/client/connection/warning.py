@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, Final, NamedTuple, cast
 
-from twinledger.inputs.findings import Finding
+from twinledger.core.inputs.findings import Finding
 
 _REMEMBERED_MAX: Final = 1024
 _NEVER_RAISED: Final = frozenset(

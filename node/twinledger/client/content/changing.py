@@ -9,11 +9,11 @@ from twinledger.client.content import selecting
 from twinledger.client.content.series import TOP, NamedSeries, in_transactions
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import Twin
-from twinledger.inputs.findings import Finding, findings
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
-from twinledger.twins.content.records import Content
-from twinledger.twins.private.collections import is_custodian, is_holder, named_holders
+from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.private.collections import is_custodian, is_holder, named_holders
 
 _ERASURE_WORK: Final = 2_000
 """More than the erasure of content costs for each author."""

@@ -7,9 +7,6 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Count, Seconds, Time
-from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener, put_by
@@ -33,31 +30,28 @@ from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PropertyValue, Value
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.durations import keep_days
-from twinledger.ledger.content.reference import FILE, Reference, is_file
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import Section
-from twinledger.twins.content.records import Content
-from twinledger.twins.content.rights import holders_of
+from twinledger.core.inputs.durations import keep_days
+from twinledger.core.ledger.content.reference import FILE, Reference, is_file
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import Section
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.content.rights import holders_of
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import Count, Seconds, Time
+from twinledger.system.arguments.names import PathName, TwinName
+from twinledger.system.credentials.identity import Identity
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:
-    from twinledger.client.content import (
-        changing,
-        fetching,
-        logged_events,
-        selecting,
-        series_status,
-        staging,
-    )
+    from twinledger.client.content import changing, fetching, selecting, series_status, staging
     from twinledger.client.content import status as content_status
-    from twinledger.client.content.fhir import guards as fhir_guards
+    from twinledger.plugins.epcis import erasures as logged_events
+    from twinledger.plugins.fhir.stored import guards as fhir_guards
 else:
-    logged_events = deferred("twinledger.client.content.logged_events")
+    logged_events = deferred("twinledger.plugins.epcis.erasures")
     changing = deferred("twinledger.client.content.changing")
-    fhir_guards = deferred("twinledger.client.content.fhir.guards")
+    fhir_guards = deferred("twinledger.plugins.fhir.stored.guards")
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
     staging = deferred("twinledger.client.content.staging")

@@ -19,10 +19,10 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.holders import Holders, Patience, most_telling, next_message
 from twinledger.client.records.content import OpenedContent, Phase, Progress
-from twinledger.files import platform
-from twinledger.ledger.content.header import CHUNK_BYTES, Header, open_header
-from twinledger.ledger.content.reference import Reference
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.content.header import CHUNK_BYTES, Header, open_header
+from twinledger.core.ledger.content.reference import Reference
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files import platform
 from twinledger.v1.content_service_pb2 import ReadContentRequest
 
 

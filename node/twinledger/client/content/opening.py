@@ -10,7 +10,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
-from twinledger.client.connection.failures import NotAccepted, from_message
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import PrivatePaths, private_paths_of
@@ -18,21 +17,22 @@ from twinledger.client.proofs import Proof, with_opening
 from twinledger.client.reading.holders import Holders, Patience, most_telling
 from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.twins import Twin, TwinUpdate
-from twinledger.ledger import canonical, names
-from twinledger.ledger.content.reference import REFERENCES_MAX, Reference, is_file
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import from_node
-from twinledger.twins.content.records import Content
-from twinledger.twins.content.rights import holders_of
+from twinledger.core.ledger import canonical, names
+from twinledger.core.ledger.content.reference import REFERENCES_MAX, Reference, is_file
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import from_node
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.content.rights import holders_of
+from twinledger.system.rpc import NotAccepted, from_message
 from twinledger.v1.content_service_pb2 import HeldContent, ReadHeadersRequest
 
 if TYPE_CHECKING:
-    from twinledger.ledger.content import header as header_module
-    from twinledger.proofs.checking import openings
+    from twinledger.core.ledger.content import header as header_module
+    from twinledger.core.proofs.checking import openings
 else:
-    header_module = deferred("twinledger.ledger.content.header")
-    openings = deferred("twinledger.proofs.checking.openings")
+    header_module = deferred("twinledger.core.ledger.content.header")
+    openings = deferred("twinledger.core.proofs.checking.openings")
 
 Wanted: TypeAlias = Mapping[Reference, frozenset[str]]
 """Versions, each with the members that are asked for it if the own member's node fails."""

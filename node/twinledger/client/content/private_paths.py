@@ -13,11 +13,11 @@ from twinledger.client.reading.holders import Holders
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.consent import current_consent
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import Section
-from twinledger.twins.content.records import Content
-from twinledger.twins.operations.exposure import path_of
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import Section
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.operations.exposure import path_of
 from twinledger.v1.ledger_service_pb2 import GetReadHeightRequest
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 

@@ -6,10 +6,10 @@ from twinledger.client import operations
 from twinledger.client.content.private_paths import is_within
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import Twin
-from twinledger.inputs.findings import Finding, findings
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.content.records import Content
-from twinledger.twins.private.bindings import PrivateSeries
+from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.private.bindings import PrivateSeries
 
 
 def records_named(twin: Twin, name: str) -> list[Content]:

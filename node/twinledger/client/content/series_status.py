@@ -10,7 +10,6 @@ from typing import Final, NamedTuple
 
 from twinledger.client import proofs
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
-from twinledger.client.connection.failures import from_message
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.status import witness_keys
@@ -18,14 +17,21 @@ from twinledger.client.reading.holders import Holders
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, HolderState, SeriesHolder, SeriesStatus
 from twinledger.client.records.twins import Twin
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.storing import DEAD_MEMBERS
-from twinledger.ledger.content.collection_statement import CollectionStatement
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName
-from twinledger.proofs.erasures import Duty, Signed, encode_erasure, series_duties, verify_erasure
-from twinledger.twins.content.records import content_leaf_key
-from twinledger.twins.private.bindings import PrivateSeries, private_leaf_key
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.storing import DEAD_MEMBERS
+from twinledger.core.ledger.content.collection_statement import CollectionStatement
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.proofs.erasures import (
+    Duty,
+    Signed,
+    encode_erasure,
+    series_duties,
+    verify_erasure,
+)
+from twinledger.core.twins.content.records import content_leaf_key
+from twinledger.core.twins.private.bindings import PrivateSeries, private_leaf_key
+from twinledger.system.rpc import from_message
 from twinledger.v1.content_pb2 import HolderStatement
 from twinledger.v1.content_service_pb2 import HolderAnswer
 from twinledger.v1.segment_service_pb2 import GetCollectionStatusRequest

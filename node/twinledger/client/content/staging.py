@@ -20,9 +20,7 @@ from typing import IO, Any, Final
 
 import grpc.aio
 
-from twinledger.arguments.forms import Time
 from twinledger.client import operations
-from twinledger.client.connection.failures import FinalStatus
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
@@ -37,12 +35,11 @@ from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.guards import check_clock, check_values
-from twinledger.files import durable, platform
-from twinledger.inputs.findings import Finding
-from twinledger.inputs.fitting import Slot
-from twinledger.inputs.times import stated_microseconds
-from twinledger.ledger import canonical, names, values
-from twinledger.ledger.content.header import (
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.inputs.fitting import Slot
+from twinledger.core.inputs.times import stated_microseconds
+from twinledger.core.ledger import canonical, names, values
+from twinledger.core.ledger.content.header import (
     CHUNK_BYTES,
     FILE_BYTES_MAX,
     SALT_BYTES,
@@ -50,7 +47,7 @@ from twinledger.ledger.content.header import (
     Header,
     commitment,
 )
-from twinledger.ledger.content.reference import (
+from twinledger.core.ledger.content.reference import (
     FILE,
     STAGING_US_MAX,
     Reference,
@@ -58,17 +55,20 @@ from twinledger.ledger.content.reference import (
     content_path,
     is_file,
 )
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_segment
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.limits import HOUR_US, Limits
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
-from twinledger.twins.access import KEEPERS
-from twinledger.twins.access_rules import subjects_of
-from twinledger.twins.content.records import Content
-from twinledger.twins.content.rights import holders_of, read_readers
-from twinledger.twins.operations.exposure import path_of
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_segment
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.limits import HOUR_US, Limits
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access import KEEPERS
+from twinledger.core.twins.access_rules import subjects_of
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.content.rights import holders_of, read_readers
+from twinledger.core.twins.operations.exposure import path_of
+from twinledger.system.arguments.forms import Time
+from twinledger.system.files import durable, platform
+from twinledger.system.rpc import FinalStatus
 from twinledger.v1.content_service_pb2 import StageContentRequest, StagingStart
 
 _VALID_US: Final = HOUR_US

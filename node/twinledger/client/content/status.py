@@ -8,19 +8,19 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
-from twinledger.client.connection.failures import from_message
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.holders import Holders, Patience
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, HolderState, HolderStatus
 from twinledger.client.records.twins import Twin
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.storing import DEAD_MEMBERS, decode_dead_member
-from twinledger.ledger.content.statement import Statement
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName
-from twinledger.twins.content.records import Content, Holder
-from twinledger.twins.content.rights import holders_of
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.storing import DEAD_MEMBERS, decode_dead_member
+from twinledger.core.ledger.content.statement import Statement
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.twins.content.records import Content, Holder
+from twinledger.core.twins.content.rights import holders_of
+from twinledger.system.rpc import from_message
 from twinledger.v1.content_pb2 import HolderStatement
 from twinledger.v1.content_service_pb2 import GetContentStatusRequest, HolderAnswer
 

@@ -11,11 +11,11 @@ from typing import Final
 from twinledger.client.plans.consequences.cache import all_rules
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleRecord
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.private.contracts import series_at, series_read_by
-from twinledger.twins.rules.definitions import Definition, RuleKind
-from twinledger.twins.rules.expressions import BEFORE, RELATED, path_in_twin
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.private.contracts import series_at, series_read_by
+from twinledger.core.twins.rules.definitions import Definition, RuleKind
+from twinledger.core.twins.rules.expressions import BEFORE, RELATED, path_in_twin
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 IGNORE_RULES: Final = "Look at the alarms. Then add --ignore-rules, or ignore_rules=True."

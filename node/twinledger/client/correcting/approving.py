@@ -10,7 +10,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import sample_changes
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 _ATTEMPTS: Final = 3
 

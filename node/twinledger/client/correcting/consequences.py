@@ -16,14 +16,14 @@ from twinledger.client.reading.plain_reads import PlainReads, get_transaction
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.records.receipts import without_notices
 from twinledger.client.records.twins import Twin
-from twinledger.ledger.receipt import Event, EventKind, Firing
-from twinledger.ledger.untrusted import printable
-from twinledger.twins.models.describing import unit_at
-from twinledger.twins.records import Origin
-from twinledger.twins.rules.definitions import Definition, overlap
-from twinledger.twins.rules.expressions import BEFORE
-from twinledger.twins.rules.records import version_name
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.ledger.receipt import Event, EventKind, Firing
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.twins.models.describing import unit_at
+from twinledger.core.twins.records import Origin
+from twinledger.core.twins.rules.definitions import Definition, overlap
+from twinledger.core.twins.rules.expressions import BEFORE
+from twinledger.core.twins.rules.records import version_name
+from twinledger.core.twins.rules.well_formed import read_definition
 
 _TRANSACTIONS_MAX: Final = 200
 

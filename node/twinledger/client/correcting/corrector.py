@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from twinledger.arguments.forms import Time
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
@@ -33,20 +32,21 @@ from twinledger.client.sending.asking import current_adapter, not_approvable
 from twinledger.client.sending.consent import consenting, current_consent
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import PropertyValue, Value
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.findings import Finding, Weight, findings
-from twinledger.inputs.fitting import Slot
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.receipt import Firing
-from twinledger.proofs.wording.phrases import listing, plural
-from twinledger.proofs.wording.phrases import value as value_phrase
-from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.private.bindings import PrivateSeries
-from twinledger.twins.series.corrections import SampleChange
-from twinledger.twins.series.totals import sample_bytes
+from twinledger.core.inputs.findings import Finding, Weight, findings
+from twinledger.core.inputs.fitting import Slot
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.receipt import Firing
+from twinledger.core.proofs.wording.phrases import listing, plural
+from twinledger.core.proofs.wording.phrases import value as value_phrase
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.private.bindings import PrivateSeries
+from twinledger.core.twins.series.corrections import SampleChange
+from twinledger.core.twins.series.totals import sample_bytes
+from twinledger.system.arguments.forms import Time
+from twinledger.system.credentials.identity import Identity
 
 if TYPE_CHECKING:
     from twinledger.client.correcting import private_hours

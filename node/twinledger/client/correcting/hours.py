@@ -15,15 +15,15 @@ from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.reading.series.recorded_samples import HourReading
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples, checked_samples
-from twinledger.ledger.domains import ZERO_HASH
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.limits import HOUR_US, SECOND_US
-from twinledger.proofs.checking.totals import order_for_digest
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.series.corrections import Correction, Corrector
-from twinledger.twins.series.range_totals import Totals
-from twinledger.twins.series.totals import chain_samples, hour_text, sample_bytes
+from twinledger.core.ledger.domains import ZERO_HASH
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.proofs.checking.totals import order_for_digest
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.series.corrections import Correction, Corrector
+from twinledger.core.twins.series.range_totals import Totals
+from twinledger.core.twins.series.totals import chain_samples, hour_text, sample_bytes
 
 
 @frozen

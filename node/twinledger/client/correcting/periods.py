@@ -8,11 +8,11 @@ from twinledger.client.correcting.hours import SeriesHours
 from twinledger.client.reading.series.filled_hours import filled_hours, hour_of
 from twinledger.client.samples import Samples
 from twinledger.client.series_reads import SeriesReader
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.series.gaps import GapKind
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.series.gaps import GapKind
+from twinledger.core.twins.series.corrections import SampleChange
 
 _HIDING: Final = {
     GapKind.PRIVATE: Code.SERIES_IS_PRIVATE,

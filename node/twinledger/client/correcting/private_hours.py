@@ -14,15 +14,15 @@ from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.series.gaps import GapKind
-from twinledger.twins.private.keys import KeyParts
-from twinledger.twins.series.corrections import Correction, SampleChange
-from twinledger.twins.series.range_totals import Totals
-from twinledger.twins.series.totals import sample_bytes
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.series.gaps import GapKind
+from twinledger.core.twins.private.keys import KeyParts
+from twinledger.core.twins.series.corrections import Correction, SampleChange
+from twinledger.core.twins.series.range_totals import Totals
+from twinledger.core.twins.series.totals import sample_bytes
 
 _CODES = {
     GapKind.PRIVATE: Code.SERIES_IS_PRIVATE,

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from twinledger.client.correcting.recounting import Recounting
-from twinledger.ledger.errors import LedgerError
-from twinledger.proofs.wording.phrases import listing, plural
-from twinledger.twins.series.totals import hour_text
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.proofs.wording.phrases import listing, plural
+from twinledger.core.twins.series.totals import hour_text
 
 
 class Progress:

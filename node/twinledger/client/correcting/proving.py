@@ -9,9 +9,9 @@ from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Proof, Question
 from twinledger.client.reading.series.corrected_hours import read_corrections
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.proofs.checking.totals import totals_in
-from twinledger.proofs.visibility import MAX_ASKED
-from twinledger.twins.series.corrections import encode_changes
+from twinledger.core.proofs.checking.totals import totals_in
+from twinledger.core.proofs.visibility import MAX_ASKED
+from twinledger.core.twins.series.corrections import encode_changes
 
 _CHANGES_BYTES_MAX: Final = 2 << 20
 """With the paths of a thousand keys this stays far below the largest bundle."""

@@ -22,15 +22,15 @@ from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
-from twinledger.proofs.wording.phrases import names
-from twinledger.twins.rules.definitions import RuleKind
-from twinledger.twins.rules.expressions import BEFORE
-from twinledger.twins.series.corrections import Corrector, SampleChange
-from twinledger.twins.series.range_totals import Totals
-from twinledger.twins.series.recounts import OUTLINES_SINCE_PROTOCOL
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.proofs.wording.phrases import names
+from twinledger.core.twins.rules.definitions import RuleKind
+from twinledger.core.twins.rules.expressions import BEFORE
+from twinledger.core.twins.series.corrections import Corrector, SampleChange
+from twinledger.core.twins.series.range_totals import Totals
+from twinledger.core.twins.series.recounts import OUTLINES_SINCE_PROTOCOL
 
 RECOUNT_NEEDED: Final = (Code.HOUR_CHANGED, Code.RECOUNT_MISSING)
 """The rejections that another recount can remove."""

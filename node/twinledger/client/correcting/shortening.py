@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from twinledger.core.inputs.series_file import sample_lines
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
@@ -35,18 +36,17 @@ from twinledger.client.samples import Samples
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.series_reads import SeriesReader
-from twinledger.exchange.tables.series_file import sample_lines
-from twinledger.files import durable
-from twinledger.files.user_files import errors_naming
-from twinledger.inputs.durations import keep_days
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.proofs.wording.phrases import plural, time_text
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.private.bindings import SeriesBinding
-from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.state_keys import series_leaf_key
+from twinledger.core.inputs.durations import keep_days
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs.wording.phrases import plural, time_text
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.private.bindings import SeriesBinding
+from twinledger.core.twins.private.collections import first_kept_day
+from twinledger.core.twins.state_keys import series_leaf_key
+from twinledger.system.files import durable
+from twinledger.system.files.user_files import errors_naming
 
 _SAMPLES_MAX: Final = 10_000_000
 _DENIAL_US: Final = HOUR_US

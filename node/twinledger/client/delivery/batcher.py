@@ -13,11 +13,6 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final, Self
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forks import is_forked
-from twinledger.arguments.forms import Time
-from twinledger.arguments.names import PathName, TwinName
-from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.delivery.ending import PROGRAM, OpenBatcher
@@ -28,11 +23,16 @@ from twinledger.client.samples import Pairs, Samples, checked_samples, sample_of
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import NO_CONSENT, OLD_US, Consent, consenting
 from twinledger.client.wire import Value
-from twinledger.files import platform
-from twinledger.inputs.positions import degrees_of
-from twinledger.inputs.times import UNSET_CLOCK_US
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.inputs.positions import degrees_of
+from twinledger.core.inputs.times import UNSET_CLOCK_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forks import is_forked
+from twinledger.system.arguments.forms import Time
+from twinledger.system.arguments.names import PathName, TwinName
+from twinledger.system.files import platform
+from twinledger.system.rpc import cancel_and_wait
 
 _LONG_WAIT_SECONDS: Final = 10.0
 """A longer wait than this default is meant to save costs."""

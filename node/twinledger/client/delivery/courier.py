@@ -40,7 +40,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.consent import consenting
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.errors import Code, suppress_codes
 
 _OF_UNDECLARED: Final = (Code.PROPERTY_IS_PRIVATE, Code.SERIES_IS_PRIVATE)
 """The refusals that a declaration may lift."""

@@ -12,8 +12,8 @@ from datetime import datetime
 from itertools import accumulate, chain, pairwise
 from typing import Final, TypeAlias
 
-from twinledger.inputs.times import stated_microseconds
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.inputs.times import stated_microseconds
+from twinledger.core.ledger.errors import Code, LedgerError
 
 Series: TypeAlias = tuple[str, str]
 """A twin's id and the name of one of its series."""

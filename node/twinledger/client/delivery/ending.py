@@ -21,8 +21,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
-from twinledger.files import platform
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files import platform
 
 SENDING_SECONDS_MAX: Final = 60.0
 _NOTICE_SECONDS: Final = 5.0

@@ -9,12 +9,13 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from enum import Enum, auto
 from typing import Protocol
 
-from twinledger.client.connection.failures import RETRYABLE, Expired, NoEffect
+from twinledger.client.connection.failures import Expired, NoEffect
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.system.rpc import RETRYABLE
 
 
 class Ending(Enum):

@@ -10,7 +10,7 @@ from twinledger.client.delivery.loads import Change
 from twinledger.client.operations import Operation
 from twinledger.client.plans.times import replaced_times
 from twinledger.client.records.twins import Twin
-from twinledger.ledger.names import Section
+from twinledger.core.ledger.names import Section
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, PropertyChange
 
 

@@ -21,8 +21,8 @@ from twinledger.client.samples import (
     cut_into_batches,
 )
 from twinledger.client.sending.packing import PACKED_BYTES_MAX, Cost, Room, total
-from twinledger.ledger.limits import HOUR_US, Limits
-from twinledger.segments.scans import concatenated
+from twinledger.core.ledger.limits import HOUR_US, Limits
+from twinledger.core.segments.scans import concatenated
 from twinledger.v1 import telemetry_pb2
 
 PER_BLOCK: Final = 4

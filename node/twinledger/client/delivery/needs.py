@@ -11,10 +11,10 @@ from typing import Final
 from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
-from twinledger.ledger.limits import SECOND_US
-from twinledger.twins.rules.definitions import ActionKind, Definition
-from twinledger.twins.rules.expressions import RELATED, related_path
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.twins.rules.definitions import ActionKind, Definition
+from twinledger.core.twins.rules.expressions import RELATED, related_path
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.rule_pb2 import RuleDefinition
 

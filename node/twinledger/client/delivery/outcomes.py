@@ -10,11 +10,12 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
-from twinledger.client.connection.failures import RETRYABLE, NoEffect
+from twinledger.client.connection.failures import NoEffect
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation, answer_command
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.rpc import RETRYABLE
 
 _POLL_SECONDS: Final = 0.2
 _PASSING: Final = RETRYABLE - {Code.OUTCOME_UNKNOWN} | {Code.ALLOWANCE_USED}

@@ -21,15 +21,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, Self, cast
 
-from twinledger.arguments.checking import checked
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Pauses, Refusals
-from twinledger.client.connection.failures import (
-    RETRYABLE,
-    NoEffect,
-    Rejected,
-    cancel_and_wait,
-    from_answer,
-)
+from twinledger.client.connection.failures import NoEffect, Rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.shared_streams import status_in
 from twinledger.client.delivery.window import Item, TransactionResult, Window
@@ -46,8 +39,10 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender, receipt_of, status_of
 from twinledger.client.sending.signing import Draft, signed_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.trees.signed_group import TRANSACTIONS_MAX
+from twinledger.system.arguments.checking import checked
+from twinledger.system.rpc import RETRYABLE, cancel_and_wait, from_answer
 from twinledger.v1 import ledger_service_pb2
 from twinledger.v1.transaction_pb2 import TransactionBody
 

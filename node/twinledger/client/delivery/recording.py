@@ -40,13 +40,13 @@ from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
 from twinledger.client.sending.trusted import has_private_series
 from twinledger.client.wire import PropertyValue, to_message
-from twinledger.inputs.positions import degrees_of
-from twinledger.ledger import names
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.values import from_wire
-from twinledger.segments.scans import greatest, least, surely_within
+from twinledger.core.inputs.positions import degrees_of
+from twinledger.core.ledger import names
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.values import from_wire
+from twinledger.core.segments.scans import greatest, least, surely_within
 
 if TYPE_CHECKING:
     from twinledger.client.delivery.private import committing, courier, oversights, repeats

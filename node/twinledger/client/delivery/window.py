@@ -7,12 +7,13 @@ Positions and deadlines both ascend in the order in which transactions were adde
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from twinledger.client.connection.failures import NoEffect, NotReached
+from twinledger.client.connection.failures import NoEffect
 from twinledger.client.connection.shared_streams import Streamed
 from twinledger.client.records.receipts import TransactionReceipt, TransactionStatus
 from twinledger.client.sending.transactions import SignedTransaction, check_size
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.system.rpc import NotReached
 
 
 @frozen

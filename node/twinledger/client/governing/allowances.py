@@ -4,12 +4,12 @@ from typing import cast
 
 from twinledger.client import proofs
 from twinledger.client.ledger import Ledger
-from twinledger.consortium.governance import allowances
-from twinledger.consortium.governance.allowances import ALLOWANCES_KEY, TOTAL, Use
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.state import StateView
-from twinledger.proofs.claims import StateClaim
+from twinledger.core.consortium.governance import allowances
+from twinledger.core.consortium.governance.allowances import ALLOWANCES_KEY, TOTAL, Use
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.state import StateView
+from twinledger.core.proofs.claims import StateClaim
 
 
 @frozen

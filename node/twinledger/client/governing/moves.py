@@ -6,12 +6,12 @@ from contextlib import suppress
 from typing import Final
 
 from twinledger.client.node_addresses import NodeAddress, new_addresses, node_faults
-from twinledger.consortium.governance.plan import Quorums
-from twinledger.consortium.members import Consortium
-from twinledger.credentials.diagnosis import probe
-from twinledger.inputs.findings import Finding, findings
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import host_and_port
+from twinledger.core.consortium.governance.plan import Quorums
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import host_and_port
+from twinledger.system.credentials.diagnosis import probe
 
 _CONNECT_SECONDS: Final = 2.0
 

@@ -13,10 +13,10 @@ from twinledger.client.plans.consequences.rule_changes import of_removal
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.changes import Change, RemoveMember
-from twinledger.inputs.findings import Finding, Weight, findings
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.untrusted import first_few
+from twinledger.core.consortium.governance.changes import Change, RemoveMember
+from twinledger.core.inputs.findings import Finding, Weight, findings
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.untrusted import first_few
 from twinledger.v1.content_service_pb2 import ListHeldRequest
 
 _LISTING_SECONDS: Final = 30.0

@@ -9,13 +9,13 @@ from twinledger.client.ledger import Ledger, session_of
 from twinledger.client.plans.consequences.governance import check_removal
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.plan import Plan
-from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.proofs.wording.phrases import listing, noun
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.plan import Plan
+from twinledger.core.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.proofs.wording.phrases import listing, noun
 
 
 @frozen

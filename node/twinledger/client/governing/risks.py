@@ -5,12 +5,12 @@ from collections.abc import Collection
 from twinledger.client.node_addresses import node_warnings
 from twinledger.client.plans.consequences.governance import limit_warnings
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.changes import GrantNamespaces
-from twinledger.consortium.governance.plan import Plan, Quorums
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.namespaces import holder_of
-from twinledger.consortium.rules import default_quorum
-from twinledger.inputs.findings import Finding, findings
+from twinledger.core.consortium.governance.changes import GrantNamespaces
+from twinledger.core.consortium.governance.plan import Plan, Quorums
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.namespaces import holder_of
+from twinledger.core.consortium.rules import default_quorum
+from twinledger.core.inputs.findings import Finding, findings
 
 
 def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[Finding]:

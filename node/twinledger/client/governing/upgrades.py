@@ -9,16 +9,16 @@ from twinledger.client.connection.failures import NotSigned, Rejected
 from twinledger.client.ledger import Ledger
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.plan import Quorums
-from twinledger.consortium.governance.protocol import MASKED_VERSION
-from twinledger.consortium.members import Consortium
-from twinledger.inputs.findings import Finding, findings
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.limits import DAY_US, MINUTE_US
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.plan import Quorums
+from twinledger.core.consortium.governance.protocol import MASKED_VERSION
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US
+from twinledger.core.proofs.wording.phrases import plural
 
 FILLER_BLOCKS: Final = 10_000
 """The most blocks that are made at once to reach a height, unless more are asked for."""

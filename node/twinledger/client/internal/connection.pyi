@@ -2,13 +2,8 @@ from twinledger.client.blocking.loop_thread import LoopThread as LoopThread
 from twinledger.client.connecting import TEST_LEDGERS as TEST_LEDGERS
 from twinledger.client.connection.attempts import Attempts as Attempts
 from twinledger.client.connection.attempts import Deadline as Deadline
-from twinledger.client.connection.failures import NO_ANSWER as NO_ANSWER
-from twinledger.client.connection.failures import RETRYABLE as RETRYABLE
 from twinledger.client.connection.failures import KeptOut as KeptOut
 from twinledger.client.connection.failures import NoEffect as NoEffect
-from twinledger.client.connection.failures import cancel_and_wait as cancel_and_wait
-from twinledger.client.connection.failures import end_if_cancelled as end_if_cancelled
-from twinledger.client.connection.failures import from_rpc as from_rpc
 from twinledger.client.connection.failures import rejected as rejected
 from twinledger.client.connection.ledger_time import LedgerTime as LedgerTime
 from twinledger.client.connection.nodes import Endpoint as Endpoint

@@ -13,7 +13,6 @@ from twinledger.client.approvals.seen import digest_of as digest_of
 from twinledger.client.content.contents import selected as selected
 from twinledger.client.content.contents import sharing as sharing
 from twinledger.client.content.contents import unsharing as unsharing
-from twinledger.client.content.fhir.guards import declaring_checked as declaring_checked
 from twinledger.client.correcting.corrector import SeriesCorrector as SeriesCorrector
 from twinledger.client.correcting.corrector import Wanted as Wanted
 from twinledger.client.correcting.periods import withdrawals as withdrawals
@@ -49,14 +48,6 @@ from twinledger.client.delivery.private.courier import PrivateCourier as Private
 from twinledger.client.delivery.private.oversights import refused_series as refused_series
 from twinledger.client.delivery.private.single import PrivateWrite as PrivateWrite
 from twinledger.client.delivery.recording import readings as readings
-from twinledger.client.importing.plan import Choices as Choices
-from twinledger.client.importing.plan import OnConflict as OnConflict
-from twinledger.client.importing.plan import ProgressCallback as ProgressCallback
-from twinledger.client.importing.plan import parties_of as parties_of
-from twinledger.client.importing.samples.classifying import Clash as Clash
-from twinledger.client.importing.samples.classifying import Dialect as Dialect
-from twinledger.client.importing.samples.classifying import classify as classify
-from twinledger.client.importing.samples.private import unseen_periods as unseen_periods
 from twinledger.client.ledger import WINDOW as WINDOW
 from twinledger.client.ledger import planner_of as planner_of
 from twinledger.client.ledger import sender_of as sender_of

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Mapping
 from decimal import Decimal
 from typing import Final, TypeAlias
 
-from twinledger.arguments.forms import Time
 from twinledger.client.wire import Value, fill_scalar, to_message
-from twinledger.inputs.times import stated_microseconds
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.names import Section
+from twinledger.core.inputs.times import stated_microseconds
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.names import Section
+from twinledger.system.arguments.forms import Time
 from twinledger.v1 import operation_pb2, value_pb2
 
 Operation: TypeAlias = operation_pb2.Operation

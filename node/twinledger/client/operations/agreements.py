@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable, Sequence
 
-from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Count, Time
-from twinledger.arguments.names import KeyName, TwinName
 from twinledger.client.operations._fields import Operation, optional_us
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.approvals import LIFETIME_US_MAX
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.approvals import LIFETIME_US_MAX
+from twinledger.system.arguments.checking import checked
+from twinledger.system.arguments.forms import Count, Time
+from twinledger.system.arguments.names import KeyName, TwinName
 from twinledger.v1 import access_pb2, model_pb2, operation_pb2, rule_pb2
 
 

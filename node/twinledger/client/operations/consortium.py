@@ -2,11 +2,9 @@
 
 from collections.abc import Iterable
 
-from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Microseconds, Time
 from twinledger.client.operations._fields import Operation
 from twinledger.client.wire import request
-from twinledger.consortium.governance.changes import (
+from twinledger.core.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
     ChangeRules,
@@ -14,10 +12,12 @@ from twinledger.consortium.governance.changes import (
     ReleaseSignOffs,
     RemoveMember,
 )
-from twinledger.consortium.governance.changes import Change as ProposedChange
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.heads.endorsement import KeyEndorsement
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.governance.changes import Change as ProposedChange
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger.heads.endorsement import KeyEndorsement
+from twinledger.core.ledger.roles import Role
+from twinledger.system.arguments.checking import checked
+from twinledger.system.arguments.forms import Microseconds, Time
 from twinledger.v1 import governance_pb2, operation_pb2
 
 

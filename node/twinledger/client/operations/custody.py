@@ -1,9 +1,9 @@
 """Builders for the operations on custody. They need protocol 3."""
 
-from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Time
-from twinledger.arguments.names import TwinName
 from twinledger.client.operations._fields import Operation, optional_us
+from twinledger.system.arguments.checking import checked
+from twinledger.system.arguments.forms import Time
+from twinledger.system.arguments.names import TwinName
 from twinledger.v1 import custody_pb2
 
 __all__ = ["hand_over", "report_custody"]

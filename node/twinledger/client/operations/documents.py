@@ -3,14 +3,19 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from twinledger.arguments.checking import checked
 from twinledger.client.operations._fields import SECTIONS, Change, Operation, property_changes
 from twinledger.client.wire import check_stated_times
-from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.escapes import escape_key, escape_path, escape_relationship, escape_twin_id
-from twinledger.ledger.names import Section
-from twinledger.ledger.wire import is_repeated
+from twinledger.core.ledger import json_form
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.escapes import (
+    escape_key,
+    escape_path,
+    escape_relationship,
+    escape_twin_id,
+)
+from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.wire import is_repeated
+from twinledger.system.arguments.checking import checked
 
 _SHORTHANDS: Final = ("delete", "set", "increment", "desired")
 _ESCAPES: Final[dict[str, Callable[[str], str]]] = {

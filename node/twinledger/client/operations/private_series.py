@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable
 
-from twinledger.arguments.checking import checked
-from twinledger.arguments.names import PathName, TwinName
 from twinledger.client.operations._fields import Operation
+from twinledger.system.arguments.checking import checked
+from twinledger.system.arguments.names import PathName, TwinName
 from twinledger.v1 import private_series_pb2
 
 

@@ -3,9 +3,6 @@
 from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 
-from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Count, Time
-from twinledger.arguments.names import LinkName, PathName, TwinName
 from twinledger.client.operations._fields import (
     SECTIONS,
     Change,
@@ -22,12 +19,15 @@ from twinledger.client.samples import (
     samples_by_series,
 )
 from twinledger.client.wire import Value
-from twinledger.inputs.times import microseconds, stated_microseconds
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import Section
-from twinledger.ledger.values import to_wire
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.inputs.times import microseconds, stated_microseconds
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.values import to_wire
+from twinledger.core.twins.series.corrections import SampleChange
+from twinledger.system.arguments.checking import checked
+from twinledger.system.arguments.forms import Count, Time
+from twinledger.system.arguments.names import LinkName, PathName, TwinName
 from twinledger.v1 import content_pb2, operation_pb2, telemetry_pb2
 
 

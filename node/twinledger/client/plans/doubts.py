@@ -8,10 +8,10 @@ from typing import Final
 
 from twinledger.client.operations import Operation
 from twinledger.client.sending.guards import LEAD_US_MAX, named_values, observed_us
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.v1.value_pb2 import Value
 
 _WRONG_UNIT_US: Final = range(10**8, 365 * DAY_US)

@@ -8,12 +8,12 @@ from typing import Final
 from twinledger.client.operations import Operation
 from twinledger.client.samples import batch_message, checked_samples, cut_into_batches
 from twinledger.client.wire import PropertyValue, batch_values, from_message, to_message
-from twinledger.inputs.fitting import NUMERIC, ResolvedModel, Slot
-from twinledger.inputs.positions import degrees_of
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.twins.models import ValueType
+from twinledger.core.inputs.fitting import NUMERIC, ResolvedModel, Slot
+from twinledger.core.inputs.positions import degrees_of
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.twins.models import ValueType
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, UpdateTwin
 from twinledger.v1.value_pb2 import Value
 

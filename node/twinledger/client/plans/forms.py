@@ -26,17 +26,17 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.sender import Sender
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 
 if TYPE_CHECKING:
     from twinledger.client.plans import objects
     from twinledger.client.sending import packing
-    from twinledger.twins.operations import registry
+    from twinledger.core.twins.operations import registry
 else:
-    registry = deferred("twinledger.twins.operations.registry")
+    registry = deferred("twinledger.core.twins.operations.registry")
     objects = deferred("twinledger.client.plans.objects")
     packing = deferred("twinledger.client.sending.packing")
 

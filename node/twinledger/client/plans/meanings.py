@@ -6,7 +6,7 @@ Execution knows neither units nor the names of an enum, so only clients can see 
 from collections.abc import Iterator, Mapping, Sequence
 
 from twinledger.client.wire import PropertyValue, from_message
-from twinledger.twins.models.describing import Part, part_at
+from twinledger.core.twins.models.describing import Part, part_at
 from twinledger.v1.model_pb2 import ComplexSchema, Quantity
 
 

@@ -17,14 +17,14 @@ from twinledger.client.plans.consequences.cache import all_rules
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.twins.models.naming import (
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.twins.models.naming import (
     LABEL_PREFIX,
     ModelNames,
     is_free_label,
     may_be_short_name,
 )
-from twinledger.twins.private.defaults import decode_private_models, private_models_key
+from twinledger.core.twins.private.defaults import decode_private_models, private_models_key
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 
 _FOR_ALL_VERSIONS: Final = ("put_fleet_rule", "delete_fleet_rule", "set_private_model")

@@ -13,13 +13,13 @@ from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.order import changed_twin
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.wire import PropertyValue, from_message
-from twinledger.inputs.positions import check_positions
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import segment_name
-from twinledger.ledger.names import Section
-from twinledger.twins import numbers
-from twinledger.twins.operations.exposure import path_of
-from twinledger.twins.records import Action
+from twinledger.core.inputs.positions import check_positions
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import segment_name
+from twinledger.core.ledger.names import Section
+from twinledger.core.twins import numbers
+from twinledger.core.twins.operations.exposure import path_of
+from twinledger.core.twins.records import Action
 
 _Stored: TypeAlias = dict[str, PropertyValue]
 

@@ -5,10 +5,10 @@ from dataclasses import field, replace
 from typing import cast
 
 from twinledger.client.operations import Operation
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.system.credentials.identity import Identity
 
 
 @frozen

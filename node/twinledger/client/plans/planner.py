@@ -26,11 +26,11 @@ from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.plain_values import SERIES
 from twinledger.client.sending.sender import Sender
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import Outcome
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.receipt import Outcome
+from twinledger.system.credentials.identity import Identity
 from twinledger.v1.transaction_pb2 import TransactionBody
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from twinledger.client.connection.failures import Rejected
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 ATTEMPTS_MAX: Final = 8
 

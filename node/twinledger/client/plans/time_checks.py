@@ -28,12 +28,12 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.plain_values import SERIES
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.limits import HOUR_US, SECOND_US
-from twinledger.segments.scans import greatest, least
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.segments.scans import greatest, least
 
 if TYPE_CHECKING:
     from twinledger.client.reading.series import recorded_samples

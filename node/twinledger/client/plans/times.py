@@ -7,10 +7,10 @@ from typing import Final, TypeAlias
 
 from twinledger.client.operations import Operation
 from twinledger.client.sending.plain_values import SERIES
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.canonical import Timestamp
-from twinledger.segments.scans import surely_ascends
-from twinledger.twins.operations.exposure import path_of
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.segments.scans import surely_ascends
+from twinledger.core.twins.operations.exposure import path_of
 
 TwinKey: TypeAlias = tuple[str, str]
 """A twin's id, and a path that begins with its section."""

@@ -16,10 +16,10 @@ from twinledger.client.reading.model_records import resolve
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
-from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.core.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.twin_service_pb2 import GetTwinRequest, ListTwinsRequest, ListTwinsResponse
 
 _MODELS_MAX: Final = 256

@@ -30,9 +30,9 @@ from twinledger.client.sending.asking import current_adapter
 from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import SignedTransaction
-from twinledger.credentials.identity import Identity
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.system.credentials.identity import Identity
 from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
 
 type Attempt[Result] = Callable[[Sequence[Operation]], Awaitable[Result]]

@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterable
 from datetime import timedelta
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.inputs.durations import keep_days
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.content.rights import read_readers
-from twinledger.twins.private.collections import EVERY_MEMBER, is_custodian, named_holders
+from twinledger.core.inputs.durations import keep_days
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.content.rights import read_readers
+from twinledger.core.twins.private.collections import EVERY_MEMBER, is_custodian, named_holders
 
 Keep: TypeAlias = str | timedelta
 """A retention: `30d`, `8w`, `6mo`, `10y`, `forever`, or a timedelta."""

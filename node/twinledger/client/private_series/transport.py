@@ -9,19 +9,19 @@ from typing import IO, Any, Final
 import grpc.aio
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS
-from twinledger.client.connection.failures import RETRYABLE, FinalStatus
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.holders import Holders, Patience, next_message
 from twinledger.client.sending.trusted import trusted_answers
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.content.header import CHUNK_BYTES
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.segments.files import SEAL, SEGMENT, erased_limits
-from twinledger.twins.content.rights import holders_of
-from twinledger.twins.private.collections import EVERY_MEMBER
-from twinledger.twins.private.days import Day, Seal, SegmentEntry, chain_links
-from twinledger.twins.private.keys import key_range, split_key
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.content.header import CHUNK_BYTES
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.segments.files import SEAL, SEGMENT, erased_limits
+from twinledger.core.twins.content.rights import holders_of
+from twinledger.core.twins.private.collections import EVERY_MEMBER
+from twinledger.core.twins.private.days import Day, Seal, SegmentEntry, chain_links
+from twinledger.core.twins.private.keys import key_range, split_key
+from twinledger.system.rpc import RETRYABLE, FinalStatus
 from twinledger.v1 import segment_service_pb2 as pb
 from twinledger.v1.private_series_pb2 import CommitSegment, SealDay
 from twinledger.v1.write_terms_pb2 import GetWriteTermsRequest

@@ -19,10 +19,10 @@ from twinledger.client.connection.all_members import (
     confirmed_height,
 )
 from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.failures import end_if_cancelled
 from twinledger.client.connection.nodes import RemoteNode, needed
 from twinledger.client.connection.session import Session
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.rpc import end_if_cancelled
 from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
 
 _ANSWER_SECONDS: Final = 3.0

@@ -7,9 +7,9 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import listing
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import listing
 
 _SECONDS_MAX: Final = 10.0
 _NAMED_MAX: Final = 5

@@ -6,12 +6,12 @@ from typing import Final
 from twinledger.client.reading.verified_access import state_unless_denied
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.custody import Custody
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.names import TwinId
-from twinledger.twins.custody import CustodyEntry, CustodyRecord, custody_key, entry_key
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_keys import twin_key
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.custody import CustodyEntry, CustodyRecord, custody_key, entry_key
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.state_keys import twin_key
 
 ENTRIES_MAX: Final = 1_000
 _TWINS_AT_ONCE: Final = 100

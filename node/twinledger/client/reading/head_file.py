@@ -6,12 +6,12 @@ new process starts from it, so a node cannot present an older ledger after a res
 
 from pathlib import Path
 
-from twinledger.files import durable, platform
-from twinledger.files.user_files import errors_naming, replace_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.proofs.checking.trust import TrustState
-from twinledger.proofs.verify import trusted_head
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.proofs.checking.trust import TrustState
+from twinledger.core.proofs.verify import trusted_head
+from twinledger.system.files import durable, platform
+from twinledger.system.files.user_files import errors_naming, replace_file
 
 _SUFFIX = ".head"
 

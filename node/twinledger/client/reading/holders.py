@@ -7,17 +7,13 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client.connection.attempts import Deadline, Pauses
-from twinledger.client.connection.failures import (
-    RETRYABLE,
-    NotSigned,
-    end_if_cancelled,
-    from_answer,
-)
+from twinledger.client.connection.failures import NotSigned
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.records.content import HeldPath
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.rpc import RETRYABLE, end_if_cancelled, from_answer
 from twinledger.v1.content_service_pb2 import ListHeldRequest, ListHeldResponse
 
 _FINAL: Final = frozenset(

@@ -1,8 +1,8 @@
 """Reads the record of one identity, which has its role."""
 
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.consortium.identities import IdentityRecord, identity_key
-from twinledger.ledger.names import IdentityName
+from twinledger.core.consortium.identities import IdentityRecord, identity_key
+from twinledger.core.ledger.names import IdentityName
 
 
 async def identity_record(reads: Reads, name: str) -> IdentityRecord:

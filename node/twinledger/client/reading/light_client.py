@@ -13,7 +13,6 @@ from functools import partial
 from typing import Any, Final, cast
 
 from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.nodes import Endpoint, RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Question, answers
@@ -22,16 +21,17 @@ from twinledger.client.proofs import state as state_question
 from twinledger.client.reading.head_file import HeadFile
 from twinledger.client.reading.single_node import read_claim
 from twinledger.client.reading.truncated_head import detecting_truncation
-from twinledger.consortium.governance.protocol import PROTOCOL_KEY
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.cosignature import timestamp_s
-from twinledger.ledger.heads.note import SignedNote
-from twinledger.proofs import light_client
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.checking.trust import TrustState
-from twinledger.proofs.claims import HeadClaim
+from twinledger.core.consortium.governance.protocol import PROTOCOL_KEY
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.heads.cosignature import timestamp_s
+from twinledger.core.ledger.heads.note import SignedNote
+from twinledger.core.proofs import light_client
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.checking.trust import TrustState
+from twinledger.core.proofs.claims import HeadClaim
+from twinledger.system.rpc import RETRYABLE
 
 FRESH_SECONDS: Final = 0.25
 """How long a head serves reads before a newer one is requested."""

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from graphlib import TopologicalSorter
 
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.models import ModelRecord, read_model
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.models import ModelRecord, read_model
 
 
 async def resolve(

@@ -15,21 +15,21 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.inputs.times import microseconds
-from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX, Timestamp
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.frozen import frozen
-from twinledger.proofs.wording.phrases import time_text
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import INT_MAX, Timestamp
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.proofs.wording.phrases import time_text
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:
     from twinledger.client.reading import proven_records
-    from twinledger.queries import rebuilding
+    from twinledger.core.queries import rebuilding
 else:
     proven_records = deferred("twinledger.client.reading.proven_records")
-    rebuilding = deferred("twinledger.queries.rebuilding")
+    rebuilding = deferred("twinledger.core.queries.rebuilding")
 
 _Fold: TypeAlias = "rebuilding.ByBlockTime | rebuilding.ByDeviceTime"
 Moment: TypeAlias = int | datetime | Timestamp

@@ -32,18 +32,18 @@ from twinledger.client.records.twins import (
     TwinUpdate,
     totals_from_message,
 )
-from twinledger.consortium.governance.proposals import Proposal
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.claims import StateClaim
-from twinledger.twins.access_rules import FleetRule
-from twinledger.twins.models import ModelRecord
-from twinledger.twins.private.bindings import PrivateSeries
-from twinledger.twins.series.range_totals import PERIODS_MAX, Totals, combined
-from twinledger.twins.series.totals import TotalsKey
+from twinledger.core.consortium.governance.proposals import Proposal
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.claims import StateClaim
+from twinledger.core.twins.access_rules import FleetRule
+from twinledger.core.twins.models import ModelRecord
+from twinledger.core.twins.private.bindings import PrivateSeries
+from twinledger.core.twins.series.range_totals import PERIODS_MAX, Totals, combined
+from twinledger.core.twins.series.totals import TotalsKey
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
 if TYPE_CHECKING:

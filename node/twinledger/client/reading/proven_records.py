@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING
 from twinledger.client.records.chain import Block
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin, TwinSummary
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt
-from twinledger.proofs.block_paths import fits_index
-from twinledger.proofs.claims import (
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader, header_hash
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.proofs.block_paths import fits_index
+from twinledger.core.proofs.claims import (
     BlockClaim,
     DisclosedLeaf,
     OutcomeProof,
@@ -28,17 +28,17 @@ from twinledger.proofs.claims import (
     TransactionsClaim,
     TwinClaim,
 )
-from twinledger.twins import records
-from twinledger.twins.state_kinds import twin_content
-from twinledger.twins.tree import TwinLeaf
+from twinledger.core.twins import records
+from twinledger.core.twins.state_kinds import twin_content
+from twinledger.core.twins.tree import TwinLeaf
 from twinledger.v1 import twin_service_pb2
 
 if TYPE_CHECKING:
-    from twinledger.queries import segment_notices
-    from twinledger.queries import updates as update_queries
+    from twinledger.core.queries import segment_notices
+    from twinledger.core.queries import updates as update_queries
 else:
-    segment_notices = deferred("twinledger.queries.segment_notices")
-    update_queries = deferred("twinledger.queries.updates")
+    segment_notices = deferred("twinledger.core.queries.segment_notices")
+    update_queries = deferred("twinledger.core.queries.updates")
 
 _HASH_BYTES = 32
 

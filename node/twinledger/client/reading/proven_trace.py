@@ -8,7 +8,7 @@ from twinledger.client.reading.light_client import KEYS_PER_QUESTION, LightClien
 from twinledger.client.reading.proven_records import twins_of
 from twinledger.client.reading.verified_access import twin_version
 from twinledger.client.records.twins import Trace, TracedRelationship, TracedTwin, Twin
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.v1 import twin_service_pb2
 
 Edges: TypeAlias = dict[str, list[tuple[str, TracedRelationship]]]

@@ -13,10 +13,10 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.verified_access import check_denial
 from twinledger.client.records.rules import RuleRecord, member_names, rule_names, versions_of
-from twinledger.consortium.members import CONSORTIUM_KEY
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.rules import listing
-from twinledger.twins.rules.records import rule_key
+from twinledger.core.consortium.members import CONSORTIUM_KEY
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.rules import listing
+from twinledger.core.twins.rules.records import rule_key
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 

@@ -7,12 +7,13 @@ from collections.abc import Awaitable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.nodes import RemoteNode
-from twinledger.client.records.chain import Block, NodeStatus
+from twinledger.client.records.chain import Block
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import request
-from twinledger.consortium.governance.proposals import Proposal
-from twinledger.ledger import names
-from twinledger.ledger.deferred import deferred
+from twinledger.core.consortium.governance.proposals import Proposal
+from twinledger.core.ledger import names
+from twinledger.core.ledger.deferred import deferred
+from twinledger.system.node_status import NodeStatus
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, operator_service_pb2
 from twinledger.v1.ledger_service_pb2 import ProveRequest, ProveTwinsRequest, TwinClaim
 from twinledger.v1.twin_service_pb2 import GetTwinRequest, GetTwinResponse, GetTwinsRequest

@@ -11,14 +11,14 @@ from typing import Any, Final
 from grpc.aio import UnaryStreamCall
 
 from twinledger.client.connection.attempts import Deadline, Pauses, Refusals
-from twinledger.client.connection.failures import end_if_cancelled, from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, updates_of_block
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.queries.updates import WHOLE_BLOCK
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.queries.updates import WHOLE_BLOCK
+from twinledger.system.rpc import end_if_cancelled, from_answer
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 _SERVED_SECONDS: Final = 5.0

@@ -15,13 +15,13 @@ from typing import Final
 import grpc.aio
 
 from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.failures import end_if_cancelled, from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.proofs import head as head_question
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.heads.checkpoint import epoch_of, head_of
-from twinledger.proofs import light_client
-from twinledger.proofs.checking.trust import TrustState
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.heads.checkpoint import epoch_of, head_of
+from twinledger.core.proofs import light_client
+from twinledger.core.proofs.checking.trust import TrustState
+from twinledger.system.rpc import end_if_cancelled, from_answer
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _OTHER_BRANCH: Final = frozenset({Code.HEAD_CONFLICT, Code.PROOF_NOT_ANCHORED})

@@ -11,7 +11,6 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Collection
 from contextlib import aclosing
 from typing import Final
 
-from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.reading.best_effort import best_effort, some
@@ -20,17 +19,18 @@ from twinledger.client.reading.twin_requests import matches
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.consortium.storing import DEAD_MEMBERS
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.models.family import Families
-from twinledger.twins.models.naming import (
+from twinledger.core.consortium.storing import DEAD_MEMBERS
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.models.family import Families
+from twinledger.core.twins.models.naming import (
     LABEL_PREFIX,
     ModelNames,
     may_be_short_name,
     unknown_model,
 )
+from twinledger.system.rpc import cancel_and_wait
 from twinledger.v1.consortium_service_pb2 import ListModelsRequest
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 

@@ -6,20 +6,20 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.inputs.times import microseconds
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.names import twin_id_prefix
-from twinledger.queries.trace import Direction
-from twinledger.twins.series.range_totals import check_range
+from twinledger.core.inputs.times import microseconds
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.names import twin_id_prefix
+from twinledger.core.queries.trace import Direction
+from twinledger.core.twins.series.range_totals import check_range
 from twinledger.v1 import twin_service_pb2
 
 if TYPE_CHECKING:
-    from twinledger.inputs import steps as calendar
-    from twinledger.inputs import zones
+    from twinledger.core.inputs import steps as calendar
+    from twinledger.core.inputs import zones
 else:
-    calendar = deferred("twinledger.inputs.steps")
-    zones = deferred("twinledger.inputs.zones")
+    calendar = deferred("twinledger.core.inputs.steps")
+    zones = deferred("twinledger.core.inputs.zones")
 
 _DIRECTIONS: Final = {
     Direction.DOWNSTREAM: twin_service_pb2.DIRECTION_DOWNSTREAM,

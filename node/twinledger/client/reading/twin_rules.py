@@ -15,10 +15,10 @@ from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_access import state_unless_denied
 from twinledger.client.records.rules import TwinRule
 from twinledger.client.samples import Samples, in_order_of_time
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.queries.twin_rules import twin_rules
-from twinledger.twins.reading import load_twin
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.queries.twin_rules import twin_rules
+from twinledger.core.twins.reading import load_twin
 from twinledger.v1 import twin_service_pb2 as pb
 
 _ROUNDS_MAX: Final = 16

@@ -11,19 +11,19 @@ from typing import Final, NamedTuple, cast
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.records.access import AccessDecision, Explanation, TwinPolicy
-from twinledger.consortium import identities, members
-from twinledger.consortium.governance.protocol import PROTOCOL_KEY, Protocol
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.state import StateView
-from twinledger.twins.access import READ_ALL, Access
-from twinledger.twins.access_rules import FleetRule, Permission, permissions_under, read_path
-from twinledger.twins.custody import SINCE_PROTOCOL, custodian_of, custody_key
-from twinledger.twins.fleets import decode_fleet, fleet_key, fleet_rules
-from twinledger.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
-from twinledger.twins.policy import NO_POLICY, Policy, policy_key
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_keys import twin_key
+from twinledger.core.consortium import identities, members
+from twinledger.core.consortium.governance.protocol import PROTOCOL_KEY, Protocol
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.state import StateView
+from twinledger.core.twins.access import READ_ALL, Access
+from twinledger.core.twins.access_rules import FleetRule, Permission, permissions_under, read_path
+from twinledger.core.twins.custody import SINCE_PROTOCOL, custodian_of, custody_key
+from twinledger.core.twins.fleets import decode_fleet, fleet_key, fleet_rules
+from twinledger.core.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
+from twinledger.core.twins.policy import NO_POLICY, Policy, policy_key
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.state_keys import twin_key
 
 _OWNERS_MAX: Final = 4
 """How often a twin is read, until the same proof also has its owner's fleet rules."""

@@ -6,10 +6,10 @@ from typing import Final
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_access import check_denial
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.proofs.bundle import MAX_BYTES
-from twinledger.twins.models import ModelRecord, model_key
-from twinledger.twins.models.definition import DEFINITION_BYTES_MAX
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.proofs.bundle import MAX_BYTES
+from twinledger.core.twins.models import ModelRecord, model_key
+from twinledger.core.twins.models.definition import DEFINITION_BYTES_MAX
 
 _MODELS_PER_QUESTION: Final = MAX_BYTES // (2 * DEFINITION_BYTES_MAX)
 """So many of the largest models fit one claim, with their proofs."""

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, TypeAlias, cast
 
 from twinledger.client import proofs
 from twinledger.client.connection.all_members import ReportedAnswer
-from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.agreement import agreed
@@ -35,27 +34,28 @@ from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
-from twinledger.consortium import identities, members
-from twinledger.consortium.governance.proposals import (
+from twinledger.core.consortium import identities, members
+from twinledger.core.consortium.governance.proposals import (
     COUNT_KEY,
     Proposal,
     proposal_count,
     proposal_key,
 )
-from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY, Protocol
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.header import header_hash
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.names import twin_id as check_twin_id
-from twinledger.ledger.receipt import FAILURE_KINDS
-from twinledger.proofs.claims import TwinClaim
-from twinledger.twins.access_rules import FleetRule
-from twinledger.twins.models import ModelRecord
-from twinledger.twins.private.bindings import PrivateSeries, private_leaf_key
-from twinledger.twins.series.range_totals import Totals, combined, covering_keys, of_periods
-from twinledger.twins.series.totals import TotalsKey
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL, PROTOCOL_KEY, Protocol
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.header import header_hash
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.names import twin_id as check_twin_id
+from twinledger.core.ledger.receipt import FAILURE_KINDS
+from twinledger.core.proofs.claims import TwinClaim
+from twinledger.core.twins.access_rules import FleetRule
+from twinledger.core.twins.models import ModelRecord
+from twinledger.core.twins.private.bindings import PrivateSeries, private_leaf_key
+from twinledger.core.twins.series.range_totals import Totals, combined, covering_keys, of_periods
+from twinledger.core.twins.series.totals import TotalsKey
+from twinledger.system.rpc import RETRYABLE
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
 if TYPE_CHECKING:
@@ -67,9 +67,9 @@ if TYPE_CHECKING:
         verified_models,
         verified_streams,
     )
-    from twinledger.twins import state_kinds
+    from twinledger.core.twins import state_kinds
 else:
-    state_kinds = deferred("twinledger.twins.state_kinds")
+    state_kinds = deferred("twinledger.core.twins.state_kinds")
     proven_records = deferred("twinledger.client.reading.proven_records")
     proven_trace = deferred("twinledger.client.reading.proven_trace")
     rule_pages = deferred("twinledger.client.reading.rule_pages")

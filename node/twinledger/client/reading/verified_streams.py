@@ -20,10 +20,10 @@ from twinledger.client.reading.verified_access import twin_version
 from twinledger.client.records.chain import Block
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.receipt import receipts_match
-from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader, header_hash
+from twinledger.core.ledger.receipt import receipts_match
+from twinledger.core.ledger.trees.merkle import tree_hash
 from twinledger.v1 import block_pb2, twin_service_pb2
 from twinledger.v1 import ledger_service_pb2 as pb
 

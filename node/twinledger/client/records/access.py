@@ -2,12 +2,12 @@
 
 from typing import Any
 
-from twinledger.ledger import names
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.twins.access import Ground
-from twinledger.twins.access_rules import (
+from twinledger.core.ledger import names
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.twins.access import Ground
+from twinledger.core.twins.access_rules import (
     AnyRule,
     FleetRule,
     Permission,

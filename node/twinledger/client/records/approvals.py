@@ -5,12 +5,12 @@ from typing import Any, Final
 from twinledger.client.records.custody import TwinCondition
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
-from twinledger.ledger.errors import Code
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import operation_json, record_to_json
-from twinledger.ledger.receipt import DETAIL_LENGTH_MAX
-from twinledger.ledger.untrusted import from_node
-from twinledger.twins.approvals import Answer, ApprovalRecord, ApprovalStatus, Seat
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import operation_json, record_to_json
+from twinledger.core.ledger.receipt import DETAIL_LENGTH_MAX
+from twinledger.core.ledger.untrusted import from_node
+from twinledger.core.twins.approvals import Answer, ApprovalRecord, ApprovalStatus, Seat
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.operation_pb2 import Operation
 

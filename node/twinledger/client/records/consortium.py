@@ -4,27 +4,27 @@ from collections.abc import Sequence
 from dataclasses import field, replace
 from typing import TYPE_CHECKING
 
-from twinledger.arguments.checking import checked_methods
 from twinledger.client.records.twins import origin_from_message
-from twinledger.consortium.governance import allowances
-from twinledger.consortium.governance.changes import Change, ChangeProtocol
-from twinledger.consortium.governance.proposals import Proposal, Status
-from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.members import Consortium
-from twinledger.credentials.profile import TrustedNode
-from twinledger.ledger import names
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.roles import Role
-from twinledger.twins.models import ModelRecord, read_model
+from twinledger.core.consortium.governance import allowances
+from twinledger.core.consortium.governance.changes import Change, ChangeProtocol
+from twinledger.core.consortium.governance.proposals import Proposal, Status
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.ledger import names
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.models import ModelRecord, read_model
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.credentials.profile import TrustedNode
 from twinledger.v1 import consortium_service_pb2
 
 if TYPE_CHECKING:
-    from twinledger.consortium.governance import plan as plan_module
+    from twinledger.core.consortium.governance import plan as plan_module
 else:
-    plan_module = deferred("twinledger.consortium.governance.plan")
+    plan_module = deferred("twinledger.core.consortium.governance.plan")
 
 
 @checked_methods

@@ -5,19 +5,19 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
 from twinledger.client.wire import PropertyValue
-from twinledger.ledger.content.reference import Reference
-from twinledger.ledger.content.statement import Statement
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.twins.content.records import Content
+from twinledger.core.ledger.content.reference import Reference
+from twinledger.core.ledger.content.statement import Statement
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.twins.content.records import Content
 from twinledger.v1.content_pb2 import HolderStatement
 
 if TYPE_CHECKING:
-    from twinledger.ledger.content import collection_statement
+    from twinledger.core.ledger.content import collection_statement
 else:
-    collection_statement = deferred("twinledger.ledger.content.collection_statement")
+    collection_statement = deferred("twinledger.core.ledger.content.collection_statement")
 
 
 def _error_to_json(error: LedgerError | None) -> Any:

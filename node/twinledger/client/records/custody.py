@@ -4,9 +4,9 @@ from typing import Any
 
 from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PropertyValue, from_message
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.twins.custody import CustodyEntry
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.twins.custody import CustodyEntry
 from twinledger.v1 import consortium_service_pb2 as pb
 
 

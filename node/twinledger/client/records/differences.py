@@ -6,13 +6,13 @@ from typing import Any
 
 from twinledger.client.records.twins import Twin
 from twinledger.client.wire import PropertyValue
-from twinledger.ledger.canonical import Timestamp, encode
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.twins.commands import command_leaf_key
-from twinledger.twins.content.records import content_leaf_key
-from twinledger.twins.private.bindings import SeriesBinding, private_leaf_key
-from twinledger.twins.state_keys import series_leaf_key
+from twinledger.core.ledger.canonical import Timestamp, encode
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.twins.commands import command_leaf_key
+from twinledger.core.twins.content.records import content_leaf_key
+from twinledger.core.twins.private.bindings import SeriesBinding, private_leaf_key
+from twinledger.core.twins.state_keys import series_leaf_key
 
 
 class DifferenceKind(StrEnum):

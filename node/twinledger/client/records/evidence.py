@@ -5,11 +5,11 @@ check is left to the ledger, when the evidence is submitted: if the two heads ar
 different keys, that one key succeeded the other.
 """
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.heads.checkpoint import origin_of
-from twinledger.ledger.heads.evidence import Evidence, check_evidence, decode_evidence
-from twinledger.ledger.wire import optional
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.heads.checkpoint import origin_of
+from twinledger.core.ledger.heads.evidence import Evidence, check_evidence, decode_evidence
+from twinledger.core.ledger.wire import optional
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

@@ -6,10 +6,10 @@ from typing import Any
 
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.samples import Samples, frame_column
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import path_name, twin_name
-from twinledger.twins.series.range_totals import Totals
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import path_name, twin_name
+from twinledger.core.twins.series.range_totals import Totals
 
 
 def to_frame(records: Iterable[Any]) -> Any:

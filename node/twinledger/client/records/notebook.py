@@ -13,14 +13,14 @@ from twinledger.client.records.differences import DifferenceKind, TwinDiff
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.samples import Samples
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.escapes import path_name, relationship_name, twin_name
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.records import Action, Origin
-from twinledger.twins.series.range_totals import Totals
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.escapes import path_name, relationship_name, twin_name
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.records import Action, Origin
+from twinledger.core.twins.series.range_totals import Totals
 
 Row: TypeAlias = Sequence[str]
 

@@ -9,13 +9,11 @@ from itertools import islice, takewhile
 from operator import attrgetter
 from typing import Any, Final
 
-from twinledger.arguments.checking import checked_fields, checked_methods
-from twinledger.arguments.forms import Count
-from twinledger.ledger.catalogue.fields import derived_fields
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.receipt import (
+from twinledger.core.ledger.catalogue.fields import derived_fields
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.core.ledger.receipt import (
     APPROVAL_KINDS,
     DETAIL_LENGTH_MAX,
     RULE_KINDS,
@@ -26,7 +24,9 @@ from twinledger.ledger.receipt import (
     Refusal,
     firings,
 )
-from twinledger.ledger.untrusted import from_node, received_fields
+from twinledger.core.ledger.untrusted import from_node, received_fields
+from twinledger.system.arguments.checking import checked_fields, checked_methods
+from twinledger.system.arguments.forms import Count
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 _RULE_KINDS: Final = frozenset(RULE_KINDS)

@@ -5,16 +5,16 @@ from dataclasses import dataclass
 from typing import Any
 
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording import phrases
-from twinledger.twins.records import Origin
-from twinledger.twins.rules import listing, records
-from twinledger.twins.rules.printing import print_rule
+from twinledger.core.consortium.members import CONSORTIUM_KEY, Consortium
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording import phrases
+from twinledger.core.twins.records import Origin
+from twinledger.core.twins.rules import listing, records
+from twinledger.core.twins.rules.printing import print_rule
 from twinledger.v1 import twin_service_pb2
 from twinledger.v1.rule_pb2 import RuleDefinition
 

@@ -2,7 +2,7 @@
 
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
-from twinledger.ledger.frozen import frozen
+from twinledger.core.ledger.frozen import frozen
 
 
 @frozen

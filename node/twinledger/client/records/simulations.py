@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from twinledger.client.records.differences import Difference, differences
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
-from twinledger.ledger.frozen import frozen
+from twinledger.core.ledger.frozen import frozen
 from twinledger.v1 import ledger_service_pb2
 
 

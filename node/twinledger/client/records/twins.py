@@ -10,12 +10,12 @@ from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PropertyValue, batch_values, from_message
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import MARKER, escape_path, name_entry, names_entry, twin_name
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.names import (
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import MARKER, escape_path, name_entry, names_entry, twin_name
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger.names import (
     IdentityName,
     MemberName,
     PropertyPath,
@@ -23,19 +23,19 @@ from twinledger.ledger.names import (
     Section,
     TwinId,
 )
-from twinledger.ledger.transaction import TransactionId
-from twinledger.twins.commands import Command
-from twinledger.twins.content.records import Content, Holder
-from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding
-from twinledger.twins.records import Action, Origin, Property, Relationship, Series
-from twinledger.twins.series.corrections import SampleChange
-from twinledger.twins.series.range_totals import Totals
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins.commands import Command
+from twinledger.core.twins.content.records import Content, Holder
+from twinledger.core.twins.private.bindings import PrivateSeries, SeriesBinding
+from twinledger.core.twins.records import Action, Origin, Property, Relationship, Series
+from twinledger.core.twins.series.corrections import SampleChange
+from twinledger.core.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, telemetry_pb2, twin_service_pb2
 
 if TYPE_CHECKING:
-    from twinledger.proofs.series import gaps as gaps_module
+    from twinledger.core.proofs.series import gaps as gaps_module
 else:
-    gaps_module = deferred("twinledger.proofs.series.gaps")
+    gaps_module = deferred("twinledger.core.proofs.series.gaps")
 
 
 class ByPath[Item](dict[str, Item]):

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from typing import Final, NoReturn
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 ADAPTER: Final = ContextVar[Callable[..., Awaitable[NoReturn]] | None]("ask_for", default=None)
 """Takes a writer, operations and authors, and puts those up for approval."""

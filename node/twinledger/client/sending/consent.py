@@ -8,8 +8,8 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path
 
 OLD_US: Final = 600_000_000
 """A sample is old if it was taken longer than this before the caller handed it over."""

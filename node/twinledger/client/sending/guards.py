@@ -9,16 +9,16 @@ from typing import Final
 from twinledger.client.operations import Operation
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.wire import PropertyValue, from_message
-from twinledger.inputs.positions import (
+from twinledger.core.inputs.positions import (
     check_positions,
     degrees_of,
     impossible_degrees,
     may_hold_position,
 )
-from twinledger.inputs.times import UNSET_CLOCK_US
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import UNITS_US
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.times import UNSET_CLOCK_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import UNITS_US
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.v1.value_pb2 import Value
 
 _OBSERVED: Final = frozenset(

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple, Self
 
 from twinledger.client.operations import Operation
-from twinledger.ledger.limits import Limits
-from twinledger.twins.operations.parsed import work_of_operations
-from twinledger.twins.operations.registry import read_operation
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.twins.operations.parsed import work_of_operations
+from twinledger.core.twins.operations.registry import read_operation
 
 _ENVELOPE_BYTES: Final = 512
 """More than a transaction of one author has besides its operations."""

@@ -10,9 +10,9 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.sending.plain_values import SERIES, TwinPath
 from twinledger.client.sending.trusted import trusted_answers
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
-from twinledger.twins.operations.exposure import HOW_TO_PUBLISH, NEW_NAME
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.twins.operations.exposure import HOW_TO_PUBLISH, NEW_NAME
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _PATHS_AT_ONCE: Final = 500

@@ -5,7 +5,7 @@ from typing import Final
 
 from twinledger.client.operations import Operation
 from twinledger.client.sending.transactions import SignedTransaction, read_body
-from twinledger.twins.operations.exposure import PUBLIC_SALT, path_of
+from twinledger.core.twins.operations.exposure import PUBLIC_SALT, path_of
 from twinledger.v1.value_pb2 import Value
 
 type TwinPath = tuple[str, str]

@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.sending.trusted import trusted_answers
-from twinledger.ledger.escapes import path_name, twin_name
-from twinledger.ledger.untrusted import printable
-from twinledger.twins.private.names import private_twins
+from twinledger.core.ledger.escapes import path_name, twin_name
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.twins.private.names import private_twins
 from twinledger.v1 import ledger_service_pb2 as pb
 
 _NAMES_AT_ONCE: Final = 500

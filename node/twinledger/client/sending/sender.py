@@ -10,7 +10,7 @@ from typing import Final
 import grpc
 
 from twinledger.client.connection.attempts import Begun, Deadline
-from twinledger.client.connection.failures import Expired, NotAccepted, from_answer, rejected
+from twinledger.client.connection.failures import Expired, rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import CHECK_SECONDS, SLOW_SECONDS, Streamed
@@ -29,10 +29,11 @@ from twinledger.client.sending.disclosure import Disclosure
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.signing import Draft, SigningQueue
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, check_size
-from twinledger.credentials.identity import Identity
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.transaction import Signer
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.transaction import Signer
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.rpc import NotAccepted, from_answer
 from twinledger.v1 import ledger_service_pb2
 
 _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS

@@ -15,13 +15,12 @@ from twinledger.client.connection.slow_keys import in_thread, is_slow
 from twinledger.client.operations import Operation
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.transactions import Deliveries, SignedTransaction
-from twinledger.credentials.identity import Identity
-from twinledger.ledger import names
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.keys import SUITE_ED25519
-from twinledger.ledger.limits import RANGES
-from twinledger.ledger.transaction import (
+from twinledger.core.ledger import names
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.keys import SUITE_ED25519
+from twinledger.core.ledger.limits import RANGES
+from twinledger.core.ledger.transaction import (
     SALT_SIZE,
     Author,
     TransactionId,
@@ -30,13 +29,18 @@ from twinledger.ledger.transaction import (
     signature,
     transaction_id,
 )
-from twinledger.ledger.trees.signed_group import SIGNATURE_BYTES_MAX, TRANSACTIONS_MAX, sign_group
-from twinledger.twins.operations.exposure import PUBLIC_SALT
+from twinledger.core.ledger.trees.signed_group import (
+    SIGNATURE_BYTES_MAX,
+    TRANSACTIONS_MAX,
+    sign_group,
+)
+from twinledger.core.twins.operations.exposure import PUBLIC_SALT
+from twinledger.system.credentials.identity import Identity
 
 if TYPE_CHECKING:
-    from twinledger.twins.operations import registry
+    from twinledger.core.twins.operations import registry
 else:
-    registry = deferred("twinledger.twins.operations.registry")
+    registry = deferred("twinledger.core.twins.operations.registry")
 
 _GROUPED_BYTES_MAX: Final = RANGES["max_transaction_bytes"][0]
 """A larger transaction is signed alone, because a path might take it over a consortium's limit."""

@@ -7,13 +7,14 @@ from typing import Final, TypeAlias
 
 from google.protobuf.message import DecodeError
 
-from twinledger.arguments.checking import checked_fields
-from twinledger.arguments.forms import Microseconds
-from twinledger.client.connection.failures import NoEffect, NotAccepted, Unconfirmed, from_answer
+from twinledger.client.connection.failures import NoEffect, Unconfirmed
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.operations import Operation
-from twinledger.ledger.catalogue.steps import fill_in
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.catalogue.steps import fill_in
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.arguments.checking import checked_fields
+from twinledger.system.arguments.forms import Microseconds
+from twinledger.system.rpc import NotAccepted, from_answer
 from twinledger.v1 import transaction_pb2
 
 _KEY_ENDED: Final = frozenset({Code.TOKEN_REFUSED, Code.IDENTITY_REVOKED})

@@ -12,16 +12,11 @@ from functools import partial
 from typing import Final
 
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Deadline, Pauses
-from twinledger.client.connection.failures import (
-    RETRYABLE,
-    NotSigned,
-    NotTrusted,
-    end_if_cancelled,
-    from_answer,
-)
+from twinledger.client.connection.failures import NotSigned, NotTrusted
 from twinledger.client.connection.nodes import RemoteNode, needed
 from twinledger.client.connection.session import Session
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.rpc import RETRYABLE, end_if_cancelled, from_answer
 from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
 
 _OF_ONE_NODE: Final = RETRYABLE | {Code.NOT_A_READER}

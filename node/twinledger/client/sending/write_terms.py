@@ -13,10 +13,10 @@ from typing import Final, NamedTuple, TypeAlias
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.sending.trusted import trusted_answers
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
-from twinledger.twins.private.collections import EVERY_MEMBER, collection_id, first_kept_day
-from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.twins.private.collections import EVERY_MEMBER, collection_id, first_kept_day
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import write_terms_pb2 as pb
 
 Wanted: TypeAlias = Mapping[str, Collection[str]]

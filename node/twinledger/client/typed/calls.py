@@ -5,9 +5,6 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Annotated
 
-from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import UNCHECKED, Count, FiniteSeconds, Seconds, Time
-from twinledger.arguments.names import TwinName
 from twinledger.client.connection.session import Session
 from twinledger.client.models import Models
 from twinledger.client.private_series.privacy import Keep
@@ -28,9 +25,12 @@ from twinledger.client.typed.parts import (
     by_path,
     from_paths,
 )
-from twinledger.credentials.identity import Identity
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.arguments.checking import checked_methods
+from twinledger.system.arguments.forms import UNCHECKED, Count, FiniteSeconds, Seconds, Time
+from twinledger.system.arguments.names import TwinName
+from twinledger.system.credentials.identity import Identity
 
 
 @checked_methods

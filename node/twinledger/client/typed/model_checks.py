@@ -19,11 +19,11 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.typed.parts import Properties
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.untrusted import printable
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 
 Kinds: TypeAlias = Collection[type[Properties]]
 

@@ -10,17 +10,17 @@ from copy import copy, deepcopy
 from dataclasses import MISSING, dataclass, fields
 from typing import Any, ClassVar, Self, get_args
 
-from twinledger.arguments.forms import Time
 from twinledger.client.commands import CommandOutcome, CommandStatus
 from twinledger.client.records.notebook import displays, twin_panel
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples, samples_by_series
 from twinledger.client.typed.values import Fields, declared, from_ledger, to_ledger
 from twinledger.client.wire import PropertyValue, Value
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import segment_name
-from twinledger.ledger.frozen import frozen
-from twinledger.twins.commands import Command
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import segment_name
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.twins.commands import Command
+from twinledger.system.arguments.forms import Time
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -13,11 +13,11 @@ from fractions import Fraction
 from typing import Any, Final, Literal, get_args, get_origin
 
 from twinledger.client.wire import PropertyValue, Value
-from twinledger.inputs.times import read_iso
-from twinledger.ledger.canonical import MAX_DEPTH, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
-from twinledger.twins.models.standard import STANDARD
+from twinledger.core.inputs.times import read_iso
+from twinledger.core.ledger.canonical import MAX_DEPTH, Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.twins.models.standard import STANDARD
 
 _DAY_SECONDS: Final = 86_400
 _SECONDS: Final = {"W": 7 * _DAY_SECONDS, "D": _DAY_SECONDS, "TH": 3600, "TM": 60, "TS": 1}

@@ -4,8 +4,8 @@ from collections import OrderedDict
 from datetime import datetime, tzinfo
 from typing import Final
 
-from twinledger.inputs.zones import instants
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.inputs.zones import instants
+from twinledger.core.ledger.errors import Code, LedgerError
 
 Series = tuple[str, str]
 """A twin's id, and the name of a series or a property."""

@@ -7,13 +7,13 @@ from typing import Any, Final, NamedTuple
 from twinledger.connectors.mapping.clocks import Clocks, Series
 from twinledger.connectors.mapping.settings import PayloadMapping
 from twinledger.connectors.readings import NUMBER_OR_TEXT
-from twinledger.inputs.digits import is_in_doubt, number_in
-from twinledger.inputs.numbers import DEVICE, DOUBLES, read_number
-from twinledger.inputs.times import counted_ns, microseconds, read_iso
-from twinledger.inputs.values import read_value
-from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.digits import is_in_doubt, number_in
+from twinledger.core.inputs.numbers import DEVICE, DOUBLES, read_number
+from twinledger.core.inputs.times import counted_ns, microseconds, read_iso
+from twinledger.core.inputs.values import read_value
+from twinledger.core.ledger import json_form
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 
 PAYLOAD_BYTES_MAX: Final = 64 << 10
 

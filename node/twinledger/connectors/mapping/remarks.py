@@ -6,9 +6,9 @@ from contextlib import aclosing
 from twinledger.client import Ledger
 from twinledger.connectors.fitting import model_unit
 from twinledger.connectors.mapping.settings import PayloadMapping, RecordingSection
-from twinledger.inputs.units import check_unit
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.inputs.units import check_unit
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id
 
 
 def privacy_remark(

@@ -2,10 +2,10 @@
 
 from twinledger.connectors.mapping.settings import Destination, PayloadMapping
 from twinledger.connectors.readings import NUMBER_OR_TEXT, Row
-from twinledger.inputs.digits import number_in
-from twinledger.inputs.temperatures import Mark, split_mark
-from twinledger.inputs.unit_names import read_unit
-from twinledger.ledger.canonical import decode, encode
+from twinledger.core.inputs.digits import number_in
+from twinledger.core.inputs.temperatures import Mark, split_mark
+from twinledger.core.inputs.unit_names import read_unit
+from twinledger.core.ledger.canonical import decode, encode
 
 
 def restated(row: Row, mapping: Destination) -> Row:

@@ -19,8 +19,14 @@ from pydantic import (
 
 from twinledger.client.internal.writing import declared_paths
 from twinledger.connectors.readings import Reading
-from twinledger.credentials.profile import Profile
-from twinledger.files.settings import (
+from twinledger.core.inputs.unit_names import unit_named
+from twinledger.core.inputs.zones import DEVICE, read_zone
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import MAX_DEPTH
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.files.settings import (
     KAFKA_PREFIX,
     MQTT_PREFIX,
     OPCUA_PREFIX,
@@ -28,13 +34,7 @@ from twinledger.files.settings import (
     read_settings,
     setting_variables,
 )
-from twinledger.files.text import plain_text
-from twinledger.inputs.unit_names import unit_named
-from twinledger.inputs.zones import DEVICE, read_zone
-from twinledger.ledger import names
-from twinledger.ledger.canonical import MAX_DEPTH
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.system.files.text import plain_text
 
 
 def _beside_the_file(path: Path, info: ValidationInfo) -> Path:

@@ -9,8 +9,8 @@ import ifcopenshell.geom
 import ifcopenshell.util.placement
 import numpy as np
 
+from twinledger.core.ledger.escapes import escape_twin_id
 from twinledger.demos.stage import read_data
-from twinledger.ledger.escapes import escape_twin_id
 
 Point = tuple[float, ...]
 """x, y and z in millimetres."""

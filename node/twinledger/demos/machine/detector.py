@@ -14,7 +14,7 @@ from typing import Any, Final
 from river.anomaly import GaussianScorer
 
 from twinledger.client import ModelHash
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
 
 MODEL: Final = ModelHash.of("river GaussianScorer of the 24-hour mean", Path(__file__).read_bytes())
 ALARM_SCORE: Final = 0.95

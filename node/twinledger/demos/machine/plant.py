@@ -13,12 +13,12 @@ from typing import Final
 from paho.mqtt.client import Client
 from paho.mqtt.enums import CallbackAPIVersion
 
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.demos.machine.readings import Reading
 from twinledger.demos.stage import Stage, until
 from twinledger.devnet.creation import free_ports
 from twinledger.devnet.layout import profile_path
 from twinledger.devnet.process import Process
-from twinledger.ledger.errors import Code, LedgerError
 
 _CONNECTOR_SETTINGS: Final = Path(__file__).with_name("plant.toml")
 _BROKER_SETTINGS: Final = """\

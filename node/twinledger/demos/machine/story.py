@@ -10,12 +10,12 @@ from struct import pack
 from typing import Final
 
 from twinledger.client import Ledger, Permission
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.demos.machine.detector import ALARM_SCORE, MODEL, READINGS_A_DAY, Detector
 from twinledger.demos.machine.plant import Plant, broker_program, start_plant
 from twinledger.demos.machine.readings import INCIDENTS, Reading, load_readings, stretches
 from twinledger.demos.stage import Ending, Figure, Stage, Story
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import HOUR_US
 
 MACHINE: Final = "machine-1"
 PREDICTOR: Final = "machine-1-watch"

@@ -11,11 +11,11 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.client import Ledger, Operation, Permission, Wait, proofs
 from twinledger.client import operations as op
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.traces import decode_trace, encode_trace
 from twinledger.demos.parts.fleet import BAD_LOT, Car, Fleet, Repair, inflators_of, make_fleet
 from twinledger.demos.parts.joining import join
 from twinledger.demos.stage import Ending, Figure, Stage, Story
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.traces import decode_trace, encode_trace
 
 CAR: Final = "dtmi:maker:Car;1"
 INFLATOR: Final = "dtmi:maker:Inflator;1"

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from twinledger.client import Code, Ledger, Permission, Samples
+from twinledger.core.ledger.errors import suppress_codes
 from twinledger.demos.patient.recording import LOINC, WINDOW_SECONDS, Window, load_windows
 from twinledger.demos.stage import (
     ACCEPTED,
@@ -17,7 +18,6 @@ from twinledger.demos.stage import (
     Story,
     read_data,
 )
-from twinledger.ledger.errors import suppress_codes
 
 MEMBERS: Final = ("clinic", "insurer", "maker")
 DOCTOR: Final = "clinic/doctor"

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 
 from twinledger.client import Operation
 from twinledger.client.operations import create_twin, record, relate, set_property
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.roles import Role
 from twinledger.demos.water.gateways import (
     MAINTENANCE,
     REGULATOR,
@@ -17,8 +19,6 @@ from twinledger.demos.water.gateways import (
     owner_of,
 )
 from twinledger.demos.water.network import FEEDS, READING, Day, Element, Network, model_id
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.roles import Role
 
 MEASURES = "measures"
 """The relationship from a gateway's twin to each element that it reads."""

@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from twinledger.client import Block, connect
+from twinledger.core.ledger.receipt import EventKind
 from twinledger.demos.stage import PATIENCE_SECONDS
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.ledger.receipt import EventKind
 
 TransactionId = bytes
 

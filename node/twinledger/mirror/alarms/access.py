@@ -11,7 +11,8 @@ from collections import Counter
 from functools import partial
 from typing import Final
 
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.access_rules import EVENTS
 from twinledger.mirror.episodes.alarm_rows import Alarm
 from twinledger.mirror.episodes.losses import hidden_overhangs, holes, possibly_used
 from twinledger.mirror.episodes.sources import Inputs, Source, inputs_of
@@ -19,7 +20,6 @@ from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import EVENTS
 
 IS_GUARDED: Final = """(rule, rule_version) IN (
     SELECT rule, version FROM rule_inputs WHERE substr(path, 1, 8) = 'related/'

@@ -3,17 +3,17 @@
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from twinledger.ledger import names
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.limits import PATH_DEPTH_MAX
-from twinledger.ledger.names import IdentityName
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger.limits import PATH_DEPTH_MAX
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.twins.records import Origin
+from twinledger.core.twins.rules.deciding import NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED
 from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind, Verdict
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
-from twinledger.twins.records import Origin
-from twinledger.twins.rules.deciding import NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED
 
 NOTICES: Final = {
     NOTICE_FAILED: "The rule {} could not act on this twin; its firings say why.",

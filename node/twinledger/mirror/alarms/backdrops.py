@@ -9,9 +9,15 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import select
 
-from twinledger.inputs.units import conversion
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.inputs.units import conversion
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.twins.rules.binding import binding_rules
+from twinledger.core.twins.rules.deciding import Budget
+from twinledger.core.twins.rules.definitions import RuleKind
+from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.core.twins.rules.expressions import AND, OR, READ, Node
+from twinledger.core.twins.rules.records import split_version_name
 from twinledger.mirror.alarms import exposure, queries
 from twinledger.mirror.alarms.answers import AlarmFilter, Spell
 from twinledger.mirror.database import schema
@@ -24,12 +30,6 @@ from twinledger.mirror.reading.custody import Holder, Tenure
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.rules.deciding import Budget
-from twinledger.twins.rules.definitions import RuleKind
-from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import AND, OR, READ, Node
-from twinledger.twins.rules.records import split_version_name
 
 EPISODES_MAX: Final = 100
 _STEPS_MAX: Final = 200

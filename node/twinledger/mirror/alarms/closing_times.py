@@ -8,7 +8,8 @@ block, a whole minute, or that of a public alarm. If none of these will do, it i
 import json
 from typing import Final
 
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.twins.rules.deciding import NOTICE_FAILED
 from twinledger.mirror.alarms.coverage import Store
 from twinledger.mirror.alarms.listings import Entry
 from twinledger.mirror.database.bulk import all_rows
@@ -16,7 +17,6 @@ from twinledger.mirror.episodes.alarm_rows import AlarmState
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules.deciding import NOTICE_FAILED
 
 NOT_YET: Final = 0
 _TRACKS: Final = "SELECT rule, rule_version, backlog, sources FROM episode_tracks WHERE twin_id = ?"

@@ -12,6 +12,10 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, select
 
+from twinledger.core.twins.access_rules import EVENTS, Effect
+from twinledger.core.twins.custody import find_custody
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.rules.records import split_version_name
 from twinledger.mirror.alarms import access, coverage, marks, queries, silences
 from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.coverage import Store
@@ -27,10 +31,6 @@ from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import EVENTS, Effect
-from twinledger.twins.custody import find_custody
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules.records import split_version_name
 
 TROUBLED_MAX: Final = 1_000
 _NAMES_MAX: Final = 3

@@ -7,8 +7,9 @@ from typing import Final
 
 from sqlalchemy import func, select
 
-from twinledger.ledger.errors import suppress_codes
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.errors import suppress_codes
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.alarms import access, coverage
 from twinledger.mirror.alarms.answers import AlarmCorrection, Spell
 from twinledger.mirror.database import episode_schema, schema
@@ -22,7 +23,6 @@ from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql.bindings import slots_of
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import Origin
 
 _LISTED_MAX: Final = 1_000
 """The newest authors of a public series, or segments of a private one."""

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.limits import SECOND_US
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.untrusted import first_few
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.untrusted import first_few
 from twinledger.mirror.alarms import access
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.pieces import State

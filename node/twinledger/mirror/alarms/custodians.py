@@ -4,6 +4,9 @@ from collections import Counter
 from contextlib import nullcontext
 from typing import Final
 
+from twinledger.core.twins.custody import find_custody
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.twins.rules.records import split_version_name
 from twinledger.mirror.alarms.answers import AlarmCustodian, RaisedAlarm, Spell
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.pieces import State
@@ -11,9 +14,6 @@ from twinledger.mirror.episodes.stores import private_store
 from twinledger.mirror.reading import custody
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.custody import find_custody
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
-from twinledger.twins.rules.records import split_version_name
 
 _Part = tuple[int, int]
 """The start and the length of a time in which a condition held."""

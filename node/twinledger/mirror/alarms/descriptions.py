@@ -5,9 +5,12 @@ from typing import Final
 
 from sqlalchemy import select
 
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import TransactionId
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins.access_rules import EVENTS
+from twinledger.core.twins.records import Origin
+from twinledger.core.twins.rules.records import version_name
 from twinledger.mirror.alarms import access, sentences
 from twinledger.mirror.alarms.answers import NOTICES, AlarmClosing, RaisedAlarm, Spell
 from twinledger.mirror.alarms.correctors import correction_of, is_outdated
@@ -18,9 +21,6 @@ from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind, Verdi
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.records import Origin
-from twinledger.twins.rules.records import version_name
 
 _ALARMS: Final = schema.alarms.c
 _TROUBLES: Final = {

@@ -6,10 +6,12 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.untrusted import first_few
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.untrusted import first_few
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.mirror.alarms import access, coverage
 from twinledger.mirror.alarms.answers import Spell
 from twinledger.mirror.alarms.coverage import NOT_CHECKED, Store, opened_stores
@@ -33,8 +35,6 @@ from twinledger.mirror.reading.holding import ANYBODY, Holding
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
-from twinledger.twins.series.totals import CALENDAR_END_US
 
 TWINS_MAX = 20_000
 _SLICES: Final = 10

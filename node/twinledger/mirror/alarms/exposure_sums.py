@@ -4,8 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.alarms import sentences
-from twinledger.proofs.wording.phrases import plural
 
 
 @dataclass(frozen=True, slots=True)

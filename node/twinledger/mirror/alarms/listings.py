@@ -27,6 +27,7 @@ from sqlalchemy import (
     tuple_,
 )
 
+from twinledger.core.twins.access_rules import EVENTS
 from twinledger.mirror.alarms import access
 from twinledger.mirror.alarms.answers import AlarmFilter
 from twinledger.mirror.alarms.coverage import Store
@@ -38,7 +39,6 @@ from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import EVENTS
 
 _ALARMS: Final = schema.alarms.c
 _COUNTS: Final = schema.alarm_counts.c

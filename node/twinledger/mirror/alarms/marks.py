@@ -9,15 +9,15 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, Text, cast, select
 
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.twins.rules.definitions import ALARMS, Definition
+from twinledger.core.twins.rules.records import version_name
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.reading.rules import definitions
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules.definitions import ALARMS, Definition
-from twinledger.twins.rules.records import version_name
 
 _PROPERTY: Final = schema.properties.c
 _REPORTED: Final = "reported/"

@@ -9,22 +9,22 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final, NamedTuple
 
-from twinledger.ledger.roles import Role
-from twinledger.ledger.state import StateView
+from twinledger.core.ledger.roles import Role
+from twinledger.core.ledger.state import StateView
+from twinledger.core.queries.condition_rights import condition_rights
+from twinledger.core.queries.handing_over import Move, moves_in
+from twinledger.core.twins.access import Access
+from twinledger.core.twins.access_rules import EVENTS
+from twinledger.core.twins.approvals import ApprovalStatus, find_approval
+from twinledger.core.twins.reading import find_twin
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.visibility import Visibility
 from twinledger.mirror.alarms import access, coverage, descriptions
 from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
 from twinledger.mirror.alarms.coverage import Store
 from twinledger.mirror.alarms.listings import Entry, PrivateRows, listings_of, merged
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.reading.view import View
-from twinledger.queries.condition_rights import condition_rights
-from twinledger.queries.handing_over import Move, moves_in
-from twinledger.twins.access import Access
-from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.approvals import ApprovalStatus, find_approval
-from twinledger.twins.reading import find_twin
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.visibility import Visibility
 
 _EXAMINED_MAX: Final = 200
 """The alarms of one twin that are read from each table."""

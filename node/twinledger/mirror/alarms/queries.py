@@ -5,7 +5,8 @@ from dataclasses import replace
 from itertools import chain, islice
 from typing import Final
 
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.access_rules import EVENTS, Permission
 from twinledger.mirror.alarms import access, closing_times, coverage, descriptions
 from twinledger.mirror.alarms.answers import AlarmFilter, AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.coverage import Store, opened_stores
@@ -16,7 +17,6 @@ from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import EVENTS, Permission
 
 PAGE_MAX: Final = 200
 GROUPS_COUNTED: Final = 10_000

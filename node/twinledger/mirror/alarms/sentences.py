@@ -3,12 +3,12 @@
 from collections.abc import Callable
 from typing import Final
 
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.proofs.wording import phrases, units
 from twinledger.mirror.alarms.answers import RaisedAlarm, Spell
 from twinledger.mirror.episodes.alarm_rows import AlarmState, Kind, Verdict
-from twinledger.proofs.wording import phrases, units
 
 _OUTDATED: Final = "figures may be outdated"
 

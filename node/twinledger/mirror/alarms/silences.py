@@ -10,8 +10,12 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Double, FromClause, and_, case, cast, or_, select
 
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.rules.binding import binding_rules
+from twinledger.core.twins.rules.expressions import RELATED, Node, related_path
+from twinledger.core.twins.rules.records import split_version_name
 from twinledger.mirror.database import schema
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.tracks import condition_of
@@ -24,10 +28,6 @@ from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.rules.expressions import RELATED, Node, related_path
-from twinledger.twins.rules.records import split_version_name
 
 _MISSED_READINGS: Final = 5
 _INTERVAL_US_MAX: Final = 7 * DAY_US

@@ -12,6 +12,8 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, and_, false, or_, select, tuple_
 
+from twinledger.core.twins.rules.definitions import FAMILY
+from twinledger.core.twins.rules.expressions import RELATED, related_path
 from twinledger.mirror.alarms import silences
 from twinledger.mirror.alarms.conditions import TROUBLED_MAX
 from twinledger.mirror.database import schema
@@ -24,8 +26,6 @@ from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules.definitions import FAMILY
-from twinledger.twins.rules.expressions import RELATED, related_path
 
 _IN_VAIN_MAX: Final = 500
 """The most suspects that are examined and turn out not to be silent."""

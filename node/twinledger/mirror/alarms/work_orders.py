@@ -8,15 +8,15 @@ from typing import Final
 
 from sqlalchemy import select, union_all
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.sql import fetching, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
-from twinledger.rule_text import parse_rule
-from twinledger.twins.access_rules import Permission
 
 STATUS: Final = "reported/status"
 OPEN: Final = "open"

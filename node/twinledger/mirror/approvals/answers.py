@@ -4,9 +4,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
-from twinledger.ledger.json_form import operation_json, record_to_json
+from twinledger.core.ledger.json_form import operation_json, record_to_json
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.reading.chain import ApprovalAttempt
-from twinledger.twins.records import Origin
 from twinledger.v1.operation_pb2 import Operation
 
 

@@ -10,11 +10,18 @@ from typing import Any, Final
 
 from sqlalchemy import Select, func, or_, select
 
-from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording.catalogue import describe
+from twinledger.core.queries.approval_outlook import changed_bindings, waits_for
+from twinledger.core.twins import approval_ground
+from twinledger.core.twins.access import KEEPERS
+from twinledger.core.twins.access_rules import subjects_of
+from twinledger.core.twins.approvals import ApprovalRecord, ApprovalStatus, Seat, find_approval
+from twinledger.core.twins.reading import find_twin
 from twinledger.mirror.approvals.answers import (
     ApprovalDetail,
     ApprovalSummary,
@@ -30,13 +37,6 @@ from twinledger.mirror.reading.paging import Paging, check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.catalogue import describe
-from twinledger.queries.approval_outlook import changed_bindings, waits_for
-from twinledger.twins import approval_ground
-from twinledger.twins.access import KEEPERS
-from twinledger.twins.access_rules import subjects_of
-from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus, Seat, find_approval
-from twinledger.twins.reading import find_twin
 from twinledger.v1.operation_pb2 import Operation
 
 WORK_MAX: Final = 10_000

@@ -12,6 +12,12 @@ from typing import Any
 from sqlalchemy import Row
 
 from twinledger.client import Proof, Question
+from twinledger.core.proofs.checking.case import MODELS_MAX
+from twinledger.core.proofs.claims import CaseClaim
+from twinledger.core.proofs.wording.phrases import name, plural
+from twinledger.core.twins.models import model_key, read_model
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.records import TwinRecord
 from twinledger.mirror.alarms import coverage
 from twinledger.mirror.cases import events
 from twinledger.mirror.cases.dispute import Dispute, find
@@ -32,12 +38,6 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.checking.case import MODELS_MAX
-from twinledger.proofs.claims import CaseClaim
-from twinledger.proofs.wording.phrases import name, plural
-from twinledger.twins.models import model_key, read_model
-from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.records import TwinRecord
 
 
 async def make_case(

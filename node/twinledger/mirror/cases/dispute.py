@@ -12,11 +12,17 @@ from itertools import product
 from operator import itemgetter
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import INT_MAX, Timestamp
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.canonical import INT_MAX, Timestamp
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.excursions.readings import READINGS_MAX
+from twinledger.core.proofs.wording.phrases import moment, name, plural, some
+from twinledger.core.twins.access_rules import EVENTS
+from twinledger.core.twins.rules.records import split_version_name, version_name
+from twinledger.core.twins.series.range_totals import check_range
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.mirror.alarms import access, coverage, queries
 from twinledger.mirror.alarms.answers import AlarmFilter, RaisedAlarm
 from twinledger.mirror.cases.request import CaseRequest
@@ -31,12 +37,6 @@ from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import suggestion
-from twinledger.proofs.excursions.readings import READINGS_MAX
-from twinledger.proofs.wording.phrases import moment, name, plural, some
-from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.rules.records import split_version_name, version_name
-from twinledger.twins.series.range_totals import check_range
-from twinledger.twins.series.totals import CALENDAR_END_US
 
 SHORTER: Final = "Name a shorter period with a beginning and an end."
 

@@ -6,16 +6,15 @@ from dataclasses import fields, is_dataclass, replace
 from functools import lru_cache
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.state_proof import End
-from twinledger.mirror.cases.scope import LARGER
-from twinledger.proofs import signed_transactions
-from twinledger.proofs.building.builder import Builder
-from twinledger.proofs.building.histories import BlockTrees
-from twinledger.proofs.building.reads import parts_claim, state_claim
-from twinledger.proofs.claims import (
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.trees.state_proof import End
+from twinledger.core.proofs import signed_transactions
+from twinledger.core.proofs.building.builder import Builder
+from twinledger.core.proofs.building.histories import BlockTrees
+from twinledger.core.proofs.building.reads import parts_claim, state_claim
+from twinledger.core.proofs.claims import (
     BlockReceipts,
     BlockState,
     CaseClaim,
@@ -23,10 +22,11 @@ from twinledger.proofs.claims import (
     PartProof,
     ReceiptProof,
 )
-from twinledger.proofs.visibility import ProofVisibility
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.effects import EffectRecord
-from twinledger.twins.private.bindings import private_leaf_key, private_twin_key
+from twinledger.core.proofs.visibility import ProofVisibility
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.effects import EffectRecord
+from twinledger.core.twins.private.bindings import private_leaf_key, private_twin_key
+from twinledger.mirror.cases.scope import LARGER
 
 _MISSES_MAX: Final = 5
 """A queue stops after so many items that do not fit: each try costs a proof."""

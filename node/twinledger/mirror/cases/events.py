@@ -6,18 +6,18 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Subquery, func, select
 
-from twinledger.ledger.names import is_rule_version
-from twinledger.ledger.receipt import EventKind, Receipt
-from twinledger.ledger.transaction import operation_messages
+from twinledger.core.ledger.names import is_rule_version
+from twinledger.core.ledger.receipt import EventKind, Receipt
+from twinledger.core.ledger.transaction import operation_messages
+from twinledger.core.proofs import signed_transactions
+from twinledger.core.proofs.checking.custody import ENTRIES_MAX
+from twinledger.core.twins.custody import entry_key
+from twinledger.core.twins.effects import EffectRecord
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue, Slot
 from twinledger.mirror.cases.scope import LISTED_MAX, Scope, event_time
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX
 from twinledger.mirror.reading.sql.aliases import Sql
-from twinledger.proofs import signed_transactions
-from twinledger.proofs.checking.custody import ENTRIES_MAX
-from twinledger.twins.custody import entry_key
-from twinledger.twins.effects import EffectRecord
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation
 
 HIDDEN: Final = "the proof would disclose a transaction, parts of which are hidden from you"

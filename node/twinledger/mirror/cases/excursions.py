@@ -9,10 +9,31 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Row, Select, func, or_, select
 
 from twinledger.client import Proof
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.receipt import EventKind, Receipt
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.receipt import EventKind, Receipt
+from twinledger.core.proofs.bundle import MAX_BYTES
+from twinledger.core.proofs.checking.custody import ENTRIES_MAX
+from twinledger.core.proofs.claims import ExcursionClaim, SeriesClaim, StatedEpisode
+from twinledger.core.proofs.clauses import Clause
+from twinledger.core.proofs.excursions.insertions import late_hours
+from twinledger.core.proofs.excursions.readings import READINGS_MAX, Reading, encode_readings
+from twinledger.core.proofs.excursions.withheld import is_younger, overhang_keys
+from twinledger.core.proofs.series.scope import Scope as Hours
+from twinledger.core.twins.custody import custody_key, entry_key
+from twinledger.core.twins.private.bindings import SeriesBinding, narrowed
+from twinledger.core.twins.rules.binding import followed_key
+from twinledger.core.twins.rules.deciding import leaf_keys
+from twinledger.core.twins.rules.records import (
+    acceptance_key,
+    rule_key,
+    split_version_name,
+    version_key,
+)
+from twinledger.core.twins.series.corrections import correction_key
+from twinledger.core.twins.series.range_totals import PERIODS_MAX
+from twinledger.core.twins.series.totals import PeriodRecord, TotalsKey, periods_at
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.dispute import SHORTER, Dispute
 from twinledger.mirror.cases.draft import Draft, Piece
@@ -25,27 +46,6 @@ from twinledger.mirror.past.prover import Prover
 from twinledger.mirror.proofs.proving import proof_rights, series_attempt
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql.old_samples import Need
-from twinledger.proofs.bundle import MAX_BYTES
-from twinledger.proofs.checking.custody import ENTRIES_MAX
-from twinledger.proofs.claims import ExcursionClaim, SeriesClaim, StatedEpisode
-from twinledger.proofs.clauses import Clause
-from twinledger.proofs.excursions.insertions import late_hours
-from twinledger.proofs.excursions.readings import READINGS_MAX, Reading, encode_readings
-from twinledger.proofs.excursions.withheld import is_younger, overhang_keys
-from twinledger.proofs.series.scope import Scope as Hours
-from twinledger.twins.custody import custody_key, entry_key
-from twinledger.twins.private.bindings import SeriesBinding, narrowed
-from twinledger.twins.rules.binding import followed_key
-from twinledger.twins.rules.deciding import leaf_keys
-from twinledger.twins.rules.records import (
-    acceptance_key,
-    rule_key,
-    split_version_name,
-    version_key,
-)
-from twinledger.twins.series.corrections import correction_key
-from twinledger.twins.series.range_totals import PERIODS_MAX
-from twinledger.twins.series.totals import PeriodRecord, TotalsKey, periods_at
 
 _RECORDINGS_MAX: Final = 6
 """Each costs a state, so of more only those at the excursion's ends get their authors."""

@@ -4,16 +4,16 @@ from collections.abc import Callable
 from typing import Final
 
 from twinledger.client import Proof, Question
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.series.scope import Scope as Period
+from twinledger.core.proofs.wording.phrases import moment, name
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft
 from twinledger.mirror.cases.scope import LARGER, Scope
 from twinledger.mirror.proofs.comparing import header_at
 from twinledger.mirror.proofs.proving import series_attempt
-from twinledger.proofs.series.scope import Scope as Period
-from twinledger.proofs.wording.phrases import moment, name
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 AskNode = Callable[[Question], Proof]
 

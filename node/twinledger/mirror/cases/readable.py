@@ -11,8 +11,15 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Select, Subquery, Table, and_, false, func, or_, select, true, union
 
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.proofs.excursions.legs import EVENT_KINDS
+from twinledger.core.twins.access_rules import EVENTS
+from twinledger.core.twins.custody import CustodyEntry, find_custody, load_entries
+from twinledger.core.twins.private.bindings import find_private_series, find_private_twin
+from twinledger.core.twins.private.collections import find_collection
+from twinledger.core.twins.rules.records import split_version_name
+from twinledger.core.twins.series.totals import PeriodRecord, TotalsKey
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import sample_of
 from twinledger.mirror.reading.answers import SERIES_PREFIX
@@ -24,13 +31,6 @@ from twinledger.mirror.reading.sql.old_samples import (
     table_for,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.excursions.legs import EVENT_KINDS
-from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.custody import CustodyEntry, find_custody, load_entries
-from twinledger.twins.private.bindings import find_private_series, find_private_twin
-from twinledger.twins.private.collections import find_collection
-from twinledger.twins.rules.records import split_version_name
-from twinledger.twins.series.totals import PeriodRecord, TotalsKey
 
 BLOCKS: Final = schema.blocks.c
 """Everybody may read a block's header."""

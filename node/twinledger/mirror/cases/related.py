@@ -5,9 +5,11 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Subquery, Text, and_, func, or_, select, union_all
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_relationship
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_relationship
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.claims import LeafProof
+from twinledger.core.proofs.wording.phrases import name, some
 from twinledger.mirror.alarms.work_orders import STATUS, created_models
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
@@ -19,8 +21,6 @@ from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.typed_names import suggestion
-from twinledger.proofs.claims import LeafProof
-from twinledger.proofs.wording.phrases import name, some
 
 _STATES_MAX: Final = STATES + 6
 """A former part may need a state of its own."""

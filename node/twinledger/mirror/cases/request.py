@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from twinledger.client import Proof
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 
 KILOBYTES: Final = 100
 KILOBYTES_MIN: Final = 30

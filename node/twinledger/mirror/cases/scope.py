@@ -6,11 +6,12 @@ from typing import Any, Final
 
 from sqlalchemy import FromClause, Row, Select, and_, case, func, select
 
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_key, escape_path
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_key, escape_path
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.wording import phrases
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.request import VALUES_MAX, CaseRequest
 from twinledger.mirror.reading.answers import SERIES_PREFIX
@@ -18,7 +19,6 @@ from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import clamped
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import suggestion
-from twinledger.proofs.wording import phrases
 
 LISTED_MAX: Final = 2_000
 """The alarms, closings, work orders or parts that are looked at. No file has room for more."""

@@ -11,7 +11,12 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, Select, func, select
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.proofs.claims import LeafProof
+from twinledger.core.proofs.wording.phrases import moment, name, plural
+from twinledger.core.twins.records import Origin
+from twinledger.core.twins.series.totals import TOTALS, PeriodRecord
+from twinledger.core.twins.state_kinds import read_leaf
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
 from twinledger.mirror.cases.events import Accompanying, update_queue
@@ -19,11 +24,6 @@ from twinledger.mirror.cases.readable import BLOCKS, MODEL, OWNER
 from twinledger.mirror.cases.scope import LARGER, Scope, event_time, named
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.sql.aliases import Sql
-from twinledger.proofs.claims import LeafProof
-from twinledger.proofs.wording.phrases import moment, name, plural
-from twinledger.twins.records import Origin
-from twinledger.twins.series.totals import TOTALS, PeriodRecord
-from twinledger.twins.state_kinds import read_leaf
 
 STATES: Final = 12
 _STATE_BYTES_MIN: Final = 1_500

@@ -10,7 +10,11 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, func, select
 
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.wording.phrases import moment, name, plural
+from twinledger.core.twins.series.corrections import correction_key
+from twinledger.core.twins.series.range_totals import PERIODS_MAX
+from twinledger.core.twins.series.totals import CALENDAR_END_US, Period, TotalsKey, periods_at
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
 from twinledger.mirror.cases.events import Accompanying, update_queue
@@ -19,10 +23,6 @@ from twinledger.mirror.reading.sql.old_samples import (
     Need,
     Take,
 )
-from twinledger.proofs.wording.phrases import moment, name, plural
-from twinledger.twins.series.corrections import correction_key
-from twinledger.twins.series.range_totals import PERIODS_MAX
-from twinledger.twins.series.totals import CALENDAR_END_US, Period, TotalsKey, periods_at
 
 SPARSE_MAX: Final = 20
 """A series with at most so many samples in the period is shown sample by sample."""

@@ -4,11 +4,11 @@ from dataclasses import dataclass
 from typing import Any, cast
 
 from twinledger.client import TwinUpdate
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.twins.rules.evaluating import MISSING
 from twinledger.mirror.reading.series.corrected_causes import CorrectedCause
 from twinledger.mirror.reading.series.past_values import UNKNOWN
-from twinledger.twins.rules.evaluating import MISSING
 
 
 @dataclass(frozen=True, slots=True)

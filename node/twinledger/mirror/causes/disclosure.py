@@ -4,14 +4,14 @@ from typing import Final
 
 from sqlalchemy import and_, case, func, or_, select, true
 
+from twinledger.core.twins.access_rules import EVENTS
+from twinledger.core.twins.rules.deciding import NOTICES
+from twinledger.core.twins.rules.expressions import RELATED
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.rules.deciding import NOTICES
-from twinledger.twins.rules.expressions import RELATED
 
 _FIRINGS: Final = schema.firings.c
 _INPUTS: Final = schema.rule_inputs.c

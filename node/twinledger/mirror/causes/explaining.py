@@ -12,9 +12,15 @@ from sqlalchemy import Row, select, tuple_
 
 from twinledger.client import TwinUpdate
 from twinledger.client.internal.writing import from_message
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.receipt import UNKNOWN_DURATION
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.receipt import UNKNOWN_DURATION
+from twinledger.core.proofs.wording.catalogue import describe
+from twinledger.core.twins.operations.registry import observed_at_us
+from twinledger.core.twins.rules import old_data, records
+from twinledger.core.twins.rules.deciding import NOTICES
+from twinledger.core.twins.rules.definitions import Definition, RuleKind, Second
+from twinledger.core.twins.rules.printing import print_condition, print_expression
 from twinledger.mirror.causes import matching
 from twinledger.mirror.causes.answers import ExplainedFiring, FiringEffect, RuleInput
 from twinledger.mirror.causes.matching import Match, Recorded
@@ -33,12 +39,6 @@ from twinledger.mirror.reading.sql.old_samples import (
     table_for,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.catalogue import describe
-from twinledger.twins.operations.registry import observed_at_us
-from twinledger.twins.rules import old_data, records
-from twinledger.twins.rules.deciding import NOTICES
-from twinledger.twins.rules.definitions import Definition, RuleKind, Second
-from twinledger.twins.rules.printing import print_condition, print_expression
 from twinledger.v1 import twin_service_pb2 as pb
 
 _FIRINGS: Final = schema.firings.c

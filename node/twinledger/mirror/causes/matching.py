@@ -10,15 +10,15 @@ from functools import partial
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.twins.rules.deciding import Budget
+from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.evaluating import MISSING
+from twinledger.core.twins.rules.expressions import RELATED
+from twinledger.core.twins.rules.watching import late_gap_us
 from twinledger.mirror.causes.scenes import Moment, Scene, Values
 from twinledger.mirror.episodes.pieces import State
 from twinledger.mirror.reading.series.past_values import UNKNOWN
-from twinledger.twins.rules.deciding import Budget
-from twinledger.twins.rules.definitions import Second
-from twinledger.twins.rules.evaluating import MISSING
-from twinledger.twins.rules.expressions import RELATED
-from twinledger.twins.rules.watching import late_gap_us
 
 _ONLY_VALUES: Final = ("record", "correct_samples", "update_twin")
 _NOT_KNOWN: Final = (UNKNOWN, UNKNOWN)

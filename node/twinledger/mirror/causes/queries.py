@@ -9,8 +9,9 @@ from typing import Any, Final
 
 from sqlalchemy import Select, or_, select, tuple_
 
-from twinledger.ledger import names
-from twinledger.ledger.receipt import UNKNOWN_DURATION
+from twinledger.core.ledger import names
+from twinledger.core.ledger.receipt import UNKNOWN_DURATION
+from twinledger.core.twins.rules.records import version_name
 from twinledger.mirror.causes import disclosure, explaining
 from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.database import schema
@@ -20,7 +21,6 @@ from twinledger.mirror.reading.rules import PAGE_MAX, definitions, require_rule
 from twinledger.mirror.reading.series import corrected_causes
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules.records import version_name
 
 _FIRINGS: Final = schema.firings.c
 _POSITION: Final = (_FIRINGS.height, _FIRINGS.transaction_index, _FIRINGS.position)

@@ -6,10 +6,17 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.change import Detail
+from twinledger.core.twins.operations.registry import read_operation
+from twinledger.core.twins.rules.deciding import Budget, Read, as_failure, is_true, time_of_cause
+from twinledger.core.twins.rules.definitions import Definition, Second
+from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.core.twins.rules.expressions import HAD, RELATED, own_paths, path_in_twin
+from twinledger.core.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import END_US, State
 from twinledger.mirror.episodes.scanner import Unreadable, value_in
@@ -24,13 +31,6 @@ from twinledger.mirror.reading.series.past_values import (
     version_before,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.twins.change import Detail
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.rules.deciding import Budget, Read, as_failure, is_true, time_of_cause
-from twinledger.twins.rules.definitions import Definition, Second
-from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import HAD, RELATED, own_paths, path_in_twin
-from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.v1 import twin_service_pb2 as pb
 
 INPUTS_EXPLAINED: Final = 32

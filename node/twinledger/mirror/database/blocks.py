@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import Refusal
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.receipt import Refusal
 
 
 @dataclass(frozen=True, slots=True)

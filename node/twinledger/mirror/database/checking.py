@@ -19,11 +19,13 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, Row, Select, Table, false, func, literal, null, select, text
 
-from twinledger.ledger.domains import ZERO_HASH
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.receipt import EventKind, Refusal, receipts_match
-from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
+from twinledger.core.ledger.domains import ZERO_HASH
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.receipt import EventKind, Refusal, receipts_match
+from twinledger.core.ledger.trees.merkle import EMPTY_ROOT, tree_hash
+from twinledger.core.twins.numbers import double_if_equal
+from twinledger.core.twins.series.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
 from twinledger.mirror.database import corrected_samples, schema, subtrees
 from twinledger.mirror.database.alarm_tables import CLOSED_ALARMS, COUNTED_ALARMS
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
@@ -41,8 +43,6 @@ from twinledger.mirror.database.state_tables import COUNTED_TWINS
 from twinledger.mirror.database.stored_changes import StoredPast, lacking_changes
 from twinledger.mirror.database.values import NO_VALUE, columns, sample_of, value_of
 from twinledger.mirror.database.versions.checking import unsound_heights
-from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
 
 _PENDING_ROWS_MAX: Final = 20_000
 _PENDING_BYTES_MAX: Final = 16 << 20

@@ -18,10 +18,10 @@ from psycopg.conninfo import conninfo_to_dict
 from sqlalchemy import Connection, Executable, QueuePool, create_engine, event
 from sqlalchemy.exc import OperationalError
 
-from twinledger.files import paths
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.failures import file_error, typed_errors
 from twinledger.mirror.database.position import identify
+from twinledger.system.files import paths
 
 TIME_LIMIT_S: Final = 10.0
 """How long a snapshot may be used, unless its reader says otherwise."""

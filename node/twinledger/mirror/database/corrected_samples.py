@@ -17,12 +17,12 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, FromClause, Row, Select, and_, case, delete, select, true
 
+from twinledger.core.twins.series.totals import sample_bytes
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.database.moved_samples import return_corrected
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import sample_columns, sample_of, value_of
-from twinledger.twins.series.totals import sample_bytes
 
 _TIMES_AT_ONCE: Final = 500
 _REPLACED: Final = schema.replaced_samples.c

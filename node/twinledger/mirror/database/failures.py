@@ -9,8 +9,8 @@ from typing import Final
 import psycopg
 from sqlalchemy import exc
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
 
 _DETAIL_LENGTH_MAX: Final = 300
 _SQLITE: Final = {

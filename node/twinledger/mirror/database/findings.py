@@ -11,8 +11,8 @@ from typing import Final
 from google.protobuf.message import DecodeError
 from sqlalchemy import Table
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.untrusted import printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.failures import is_database_failure, typed_errors
 from twinledger.mirror.database.roots import SCRATCH_NAME

@@ -5,7 +5,7 @@ from typing import Final
 
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.database.findings import Findings

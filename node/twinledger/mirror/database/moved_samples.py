@@ -13,9 +13,11 @@ from typing import Any, Final
 from google.protobuf.message import DecodeError
 from sqlalchemy import Connection, Select, bindparam, delete, select, update
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
-from twinledger.ledger.receipt import EventKind, Receipt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
+from twinledger.core.ledger.receipt import EventKind, Receipt
+from twinledger.core.twins.effects import applied_operations
+from twinledger.core.twins.operations.registry import read_operation
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import begin_changing_schema, is_sqlite, streamed
 from twinledger.mirror.database.migrations.additions import grant_column
@@ -23,8 +25,6 @@ from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.stretches import SampleRow, Stretch, boundary_us
 from twinledger.mirror.database.values import sample_columns
 from twinledger.mirror.database.views import RECENT_SAMPLES, VIEWS, replace_view
-from twinledger.twins.effects import applied_operations
-from twinledger.twins.operations.registry import read_operation
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 STEP_SAMPLES = 20_000

@@ -5,9 +5,9 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, func, inspect, select
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.migrations import FORMAT
 

@@ -11,9 +11,9 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Final
 
-from twinledger.ledger.errors import Code
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.state_tree_page import (
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.trees.state_tree_page import (
     EMPTY,
     HEIGHT_SIZE,
     Page,
@@ -24,11 +24,11 @@ from twinledger.ledger.trees.state_tree_page import (
     node_hash,
     path_of,
 )
+from twinledger.core.twins import tree
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.state_keys import TWINS
+from twinledger.core.twins.state_kinds import leaf_position, twin_leaf
 from twinledger.mirror.database.failures import typed_errors
-from twinledger.twins import tree
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_keys import TWINS
-from twinledger.twins.state_kinds import leaf_position, twin_leaf
 
 SCRATCH_NAME: Final = "the folder for temporary files"
 CACHE_BYTES: Final = 24 << 20

@@ -6,9 +6,9 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, select
 
+from twinledger.core.twins.fleets import FLEETS
+from twinledger.core.twins.models.records import COMPILED_MODELS
 from twinledger.mirror.database.schema import records
-from twinledger.twins.fleets import FLEETS
-from twinledger.twins.models.records import COMPILED_MODELS
 
 _PAGE_RECORDS: Final = 500
 _SHARED_RECORDS_CACHED: Final = 128

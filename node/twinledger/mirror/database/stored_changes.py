@@ -30,7 +30,8 @@ from sqlalchemy import (
 )
 from sqlalchemy.dialects import postgresql, sqlite
 
-from twinledger.ledger.state import StateView
+from twinledger.core.ledger.state import StateView
+from twinledger.core.twins.models.records import find_model
 from twinledger.mirror.database.bulk import first_row
 from twinledger.mirror.database.connecting import is_sqlite
 from twinledger.mirror.database.deriving.changes import ABSENT, Previous
@@ -42,7 +43,6 @@ from twinledger.mirror.database.schema import (
     relationships,
     twins,
 )
-from twinledger.twins.models.records import find_model
 
 _MODELS_CACHED: Final = 64
 _RELATIONSHIP_CHARACTERS: Final = string.ascii_letters + string.digits + "_."

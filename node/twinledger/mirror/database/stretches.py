@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, Self
 
 from sqlalchemy import Connection, func, select
 
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.database import schema
 
 MOVED_MIN = 2

@@ -9,7 +9,7 @@ from typing import Final
 
 from sqlalchemy import Connection, insert, select
 
-from twinledger.ledger.trees.merkle import leaf_hash, node_hash
+from twinledger.core.ledger.trees.merkle import leaf_hash, node_hash
 from twinledger.mirror.database.schema import Values, blocks, subtrees
 
 WIDTH: Final = 256

@@ -8,12 +8,12 @@ does not take.
 import json
 from typing import Any, Final, TypeAlias
 
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.ledger.json_form import value_from_json, value_to_json
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import TransactionId
+from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.core.ledger.json_form import value_from_json, value_to_json
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.database.schema import Values
-from twinledger.twins.records import Origin
 
 ValueColumns: TypeAlias = tuple[str | None, float | None, str | None, str | None]
 """The columns `type`, `number`, `text` and `json`."""

@@ -9,8 +9,8 @@ from typing import Final
 
 from sqlalchemy import Connection, text
 
-from twinledger.ledger.limits import DAY_US
-from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 
 _YEAR_1_S: Final = -62_135_596_800
 _EFFECTIVE: Final = "coalesce(observed_at_us, block_time_us)"

@@ -15,9 +15,10 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, delete, func, insert, select, update
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.series.corrections import CORRECTIONS
 from twinledger.mirror.database import (
     bulk,
     lake_index,
@@ -43,7 +44,6 @@ from twinledger.mirror.database.values import storable
 from twinledger.mirror.database.versions import compaction, upkeep
 from twinledger.mirror.database.versions import storing as versions
 from twinledger.mirror.database.views import VIEWS, view_definition
-from twinledger.twins.series.corrections import CORRECTIONS
 
 CHUNK_BYTES: Final = 4 << 20
 """How much of a state is copied in one SQL transaction."""

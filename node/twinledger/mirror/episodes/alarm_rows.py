@@ -10,14 +10,14 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.twins.rules.definitions import ALARMS
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.tracks import condition_of
 from twinledger.mirror.reading.series.past_values import version_before
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules.definitions import ALARMS
 
 _NEWS: Final = attrgetter("state", "verdict", "holds", "corrected_height", "confirmed")
 MAIN_FIGURES: Final = attrgetter("start_us", "end_us", "held_us", "peak")

@@ -12,7 +12,7 @@ from typing import Final
 
 from sqlalchemy import Connection, delete, update
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.connecting import Database

@@ -4,18 +4,18 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import LedgerError
-from twinledger.mirror.reading.answers import is_series
-from twinledger.twins.rules.deciding import Budget, Read, is_true
-from twinledger.twins.rules.definitions import ActionKind, Definition
-from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import (
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.twins.rules.deciding import Budget, Read, is_true
+from twinledger.core.twins.rules.definitions import ActionKind, Definition
+from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.core.twins.rules.expressions import (
     BEFORE,
     READ,
     Node,
     path_in_twin,
 )
+from twinledger.mirror.reading.answers import is_series
 
 _SIGNS: Final = {">": 1, ">=": 1, "<": -1, "<=": -1}
 

@@ -2,8 +2,8 @@
 
 from typing import NamedTuple
 
-from twinledger.ledger.errors import suppress_codes
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.errors import suppress_codes
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.readings import OLD_SAMPLES, Lookup, nearest
 from twinledger.mirror.episodes.sources import Inputs, Source

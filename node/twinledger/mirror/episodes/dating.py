@@ -6,8 +6,8 @@ later, which can open a closed alarm again but hides none.
 
 from typing import Final
 
-from twinledger.ledger.errors import suppress_codes
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.ledger.errors import suppress_codes
+from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.mirror.episodes import lookups
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmTable, Kind
 from twinledger.mirror.episodes.pieces import END_US, Episode

@@ -5,12 +5,12 @@ from collections.abc import Iterable, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple
 
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.twins.rules.records import version_name
 from twinledger.mirror.database import bulk
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmTable
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.tracks import Track
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
-from twinledger.twins.rules.records import version_name
 
 _EVENT: Final = """a.version, a.height, a.block_time_us,
     coalesce(a.observed_at_us, a.block_time_us), a.name, a.authors"""

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import news, readings, renewals, scans, troubles
 from twinledger.mirror.episodes.alarm_rows import AlarmTable

@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from twinledger.ledger.errors import suppress_codes
+from twinledger.core.ledger.errors import suppress_codes
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.conditions import is_sampled
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
@@ -15,7 +16,6 @@ from twinledger.mirror.episodes.splices import OF_LAYER, Layer, episode_of
 from twinledger.mirror.episodes.tracks import Track
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 _HELD: Final = f"FROM episodes WHERE {OF_LAYER} AND state = '{State.HELD}'"
 

@@ -11,16 +11,16 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs.series.gaps import Gap, GapKind, merged, omission_gap
+from twinledger.core.twins.private.bindings import SeriesBinding
+from twinledger.core.twins.private.collections import find_collection, first_kept_day, is_holder
+from twinledger.core.twins.private.keys import ALL_HOURS
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.mirror.episodes.stores import Head
 from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import Gap, GapKind, merged, omission_gap
-from twinledger.twins.private.bindings import SeriesBinding
-from twinledger.twins.private.collections import find_collection, first_kept_day, is_holder
-from twinledger.twins.private.keys import ALL_HOURS
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 ERASED: Final = "the readings are erased"
 EXPIRED: Final = "the readings have expired"

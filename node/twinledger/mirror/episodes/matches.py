@@ -7,6 +7,7 @@ correction. A firing joins the episode of its time, or what a correction has lef
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.mirror.episodes import claims, corrections, lookups, removals
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind
 from twinledger.mirror.episodes.firings import Firing, of_rows, span_of
@@ -15,7 +16,6 @@ from twinledger.mirror.episodes.pieces import END_US, Episode, State, among, hul
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.splices import Layer
 from twinledger.mirror.episodes.tracks import Track
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 
 @dataclass(slots=True)

@@ -6,8 +6,11 @@ from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from typing import Any, Final
 
-from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
-from twinledger.ledger.receipt import EventKind, Receipt
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
+from twinledger.core.ledger.receipt import EventKind, Receipt
+from twinledger.core.twins.effects import applied_operations
+from twinledger.core.twins.operations.registry import read_operation
+from twinledger.core.twins.private.keys import SERIES_END, SERIES_SHIFT
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.readings import CHANGES, PRIVATE_COLUMNS, reading_of
 from twinledger.mirror.episodes.roster import Roster
@@ -17,9 +20,6 @@ from twinledger.mirror.episodes.tracks import Track
 from twinledger.mirror.lake.statements import among
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.view import View
-from twinledger.twins.effects import applied_operations
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.private.keys import SERIES_END, SERIES_SHIFT
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 READINGS_MAX = 100_000

@@ -11,8 +11,8 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes import corrections, lookups, readings
 from twinledger.mirror.episodes.alarm_rows import AlarmTable
 from twinledger.mirror.episodes.corrections import Correction

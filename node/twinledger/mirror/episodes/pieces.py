@@ -11,7 +11,7 @@ from enum import StrEnum
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes.conditions import Condition
 
 END_US: Final = 1 << 62

@@ -6,8 +6,12 @@ from collections.abc import Iterator, Sequence
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US
+from twinledger.core.proofs.series.gaps import GapKind
+from twinledger.core.twins.private.keys import SERIES_SHIFT
+from twinledger.core.twins.rules.evaluating import MISSING
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.values import sample_of, value_of
@@ -22,10 +26,6 @@ from twinledger.mirror.reading.sql.old_samples import Need, Take, table_for
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import GapKind
-from twinledger.twins.private.keys import SERIES_SHIFT
-from twinledger.twins.rules.evaluating import MISSING
-from twinledger.twins.series.totals import CALENDAR_END_US
 
 OLD_SAMPLES: Final = (Code.LAKE_UNAVAILABLE, Code.LAKE_DAMAGED, Code.MISSING_EXTRA)
 """The errors that say that samples have moved to a lake which cannot be read now."""

@@ -10,13 +10,13 @@ from dataclasses import dataclass, field
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.mirror.episodes import lookups
 from twinledger.mirror.episodes.corrections import Correction
 from twinledger.mirror.episodes.past import Past
 from twinledger.mirror.episodes.pieces import END_US, Episode, within
 from twinledger.mirror.episodes.sources import block_time_us
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 _RUN_US: Final = MINUTE_US
 """Corrections of neighbouring hours that follow each other sooner than this count as one."""

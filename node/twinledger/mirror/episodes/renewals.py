@@ -10,6 +10,8 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Final
 
+from twinledger.core.twins.rules.deciding import NOTICE_FAILED
+from twinledger.core.twins.rules.records import split_version_name, version_name
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import corrections, dating, lookups, troubles
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
@@ -25,8 +27,6 @@ from twinledger.mirror.episodes.firings import Firing, fired, new_events, span_o
 from twinledger.mirror.episodes.matches import Match, Matching
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
 from twinledger.mirror.episodes.tracks import Track
-from twinledger.twins.rules.deciding import NOTICE_FAILED
-from twinledger.twins.rules.records import split_version_name, version_name
 
 EVENTS_MAX: Final = 1_000
 """The new events of one track that one step takes."""

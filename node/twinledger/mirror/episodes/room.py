@@ -12,7 +12,7 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.reading.view import View
 

@@ -14,8 +14,10 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.reading import find_twin
+from twinledger.core.twins.rules.expressions import path_in_twin
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import revisions, shifts, terms
 from twinledger.mirror.episodes.alarm_rows import Alarm
@@ -29,8 +31,6 @@ from twinledger.mirror.reading.sql.periods import ALWAYS
 from twinledger.mirror.reading.sql.private import changes
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.triggers.state import RuleState
-from twinledger.twins.reading import find_twin
-from twinledger.twins.rules.expressions import path_in_twin
 
 TRACKS_MAX = 250_000
 _METHOD: Final = 2

@@ -11,18 +11,24 @@ from math import prod
 from operator import itemgetter
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.twins.rules.deciding import (
+    Budget,
+    entry_at,
+    is_true,
+    leaf_keys,
+    stored_in_parts,
+)
+from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.core.twins.rules.expressions import BEFORE, HAD, RELATED, related_path
 from twinledger.mirror.database.values import storable
 from twinledger.mirror.episodes import pieces
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import COUNTED, END_US, Piece, State
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX
 from twinledger.mirror.triggers.deadlines import next_change_us
-from twinledger.twins.rules.deciding import Budget, entry_at, is_true, leaf_keys, stored_in_parts
-from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import BEFORE, HAD, RELATED, related_path
 
 Reading: TypeAlias = tuple[int, str, object, int]
 """Its time, column, value and height. A column is a key of the twin, or `KEY TWIN` of a related

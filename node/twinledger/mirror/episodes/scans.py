@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.episodes import corrections, readings
 from twinledger.mirror.episodes.pieces import END_US, Piece, State
 from twinledger.mirror.episodes.readings import Lookup, Request

@@ -8,10 +8,9 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final, NoReturn
 
-from twinledger.client.internal.connection import end_if_cancelled
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import SECOND_US
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.episodes.keeper import Keeper, Write
 from twinledger.mirror.episodes.room import Room
@@ -22,6 +21,7 @@ from twinledger.mirror.lake.holding import series_quota_bytes
 from twinledger.mirror.lake.snapshot import Lake
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import LakeAccess, View
+from twinledger.system.rpc import end_if_cancelled
 
 _REST_SECONDS: Final = 0.2
 _LAGGING_SECONDS: Final = 1.0

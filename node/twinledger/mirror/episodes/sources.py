@@ -5,9 +5,12 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from twinledger.inputs.units import SAME, Conversion, conversion
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.inputs.units import SAME, Conversion, conversion
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.twins.models.records import find_model
+from twinledger.core.twins.numbers import double_if_equal
+from twinledger.core.twins.rules.expressions import RELATED, related_path
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.losses import (
@@ -25,9 +28,6 @@ from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.bindings import Bound
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.models.records import find_model
-from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.rules.expressions import RELATED, related_path
 
 TARGETS_MAX: Final = 32
 """The targets that one relationship may have had, and the parts of one property."""

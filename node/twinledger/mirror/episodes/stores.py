@@ -13,8 +13,7 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, Engine, NullPool, create_engine
 
-from twinledger.files import durable, paths
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.failures import typed_errors
@@ -22,6 +21,7 @@ from twinledger.mirror.following.progress import EpisodesReport
 from twinledger.mirror.lake.copies import EPISODES_FILE
 from twinledger.mirror.lake.manifest import lake_errors
 from twinledger.mirror.reading.view import View
+from twinledger.system.files import durable, paths
 
 FILE_NAME: Final = EPISODES_FILE
 _JOURNAL_NAME: Final = f"{FILE_NAME}-journal"

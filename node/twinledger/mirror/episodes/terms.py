@@ -11,22 +11,22 @@ from functools import partial
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.mirror.database.bulk import all_rows
-from twinledger.mirror.database.versions.lookups import covered_ranges
-from twinledger.mirror.episodes.sources import history_of
-from twinledger.mirror.episodes.tracks import condition_of
-from twinledger.mirror.reading.view import View
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules.binding import binding_rules, followed_key
-from twinledger.twins.rules.definitions import RuleKind, twin_scope
-from twinledger.twins.rules.records import (
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.rules.binding import binding_rules, followed_key
+from twinledger.core.twins.rules.definitions import RuleKind, twin_scope
+from twinledger.core.twins.rules.records import (
     ACCEPTANCES,
     Acceptance,
     binding_key,
     find_acceptance,
     split_version_name,
 )
+from twinledger.mirror.database.bulk import all_rows
+from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.episodes.sources import history_of
+from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.reading.view import View
 
 _ACCEPTANCES: Final = "FROM record_versions WHERE key > ? AND key < ?"
 _ACCEPTANCE_KEYS: Final = ACCEPTANCES, ACCEPTANCES + b"\xff"

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Any, Final, NamedTuple, Self
 
+from twinledger.core.twins.rules.records import version_name
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.pieces import END_US, Piece, hull
@@ -13,7 +14,6 @@ from twinledger.mirror.episodes.scanner import Scanner
 from twinledger.mirror.episodes.sources import Inputs
 from twinledger.mirror.reading.rules import definitions
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules.records import version_name
 
 _BACKLOG_MAX: Final = 64
 _CACHED_MAX: Final = 64

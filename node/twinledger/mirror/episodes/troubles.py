@@ -6,8 +6,14 @@ A rule and twin have one such alarm of each kind, which every further failure re
 from collections.abc import Iterable
 from typing import Any, Final
 
-from twinledger.ledger.limits import HOUR_US, MINUTE_US
-from twinledger.ledger.receipt import UNKNOWN_DURATION
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.ledger.receipt import UNKNOWN_DURATION
+from twinledger.core.twins.rules import old_data, progress
+from twinledger.core.twins.rules.deciding import NOTICE_FAILED
+from twinledger.core.twins.rules.definitions import Action, RuleKind
+from twinledger.core.twins.rules.evaluating import function_refusing_null
+from twinledger.core.twins.rules.expressions import Node
+from twinledger.core.twins.rules.records import version_name
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.episodes import corrections
@@ -18,12 +24,6 @@ from twinledger.mirror.episodes.scanner import NULL
 from twinledger.mirror.episodes.splices import OF_LAYER, Layer, episode_of
 from twinledger.mirror.episodes.tracks import Track, condition_of
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules import old_data, progress
-from twinledger.twins.rules.deciding import NOTICE_FAILED
-from twinledger.twins.rules.definitions import Action, RuleKind
-from twinledger.twins.rules.evaluating import function_refusing_null
-from twinledger.twins.rules.expressions import Node
-from twinledger.twins.rules.records import version_name
 
 _FLUSH_US: Final = 5 * MINUTE_US
 """For how long a gateway may send its backlog, before a command that is left out is trouble."""

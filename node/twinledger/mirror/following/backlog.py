@@ -16,8 +16,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
+from twinledger.system.files.user_files import errors_naming
 
 MEMORY_BYTES_MAX: Final = 16 << 20
 MESSAGES_MAX: Final = 500_000

@@ -13,8 +13,7 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 from typing import Final
 
-from twinledger.client.internal.connection import cancel_and_wait
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror import children
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.versions.storing import ReplayedBlock
@@ -25,6 +24,7 @@ from twinledger.mirror.following.replay_messages import (
     next_answer,
     pack,
 )
+from twinledger.system.rpc import cancel_and_wait
 
 ATTEMPTS: Final = 3
 """The children that may fail in a row before the mirror copies the state instead."""

@@ -12,12 +12,10 @@ from statistics import median_low
 from typing import Final, NoReturn
 
 from twinledger.client import Ledger, proofs
-from twinledger.client.internal.connection import cancel_and_wait
-from twinledger.credentials.profile import Profile
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
-from twinledger.ledger.limits import SECOND_US
-from twinledger.ledger.names import IdentityName
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.errors import Code, LedgerError, as_ledger_error
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.names import IdentityName
 from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.catching_up import CatchUp
@@ -26,6 +24,8 @@ from twinledger.mirror.following.link import Link, Source
 from twinledger.mirror.following.progress import Progress, Tracker
 from twinledger.mirror.following.storing import Store
 from twinledger.mirror.lake.snapshot import Lake
+from twinledger.system.credentials.profile import Profile
+from twinledger.system.rpc import cancel_and_wait
 
 _STATUS_SECONDS: Final = 2.0
 _TIME_SECONDS: Final = 30.0

@@ -5,9 +5,8 @@ import logging
 from dataclasses import dataclass, replace
 from typing import Final, NoReturn
 
-from twinledger.client.internal.connection import end_if_cancelled
-from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.errors import Code, LedgerError, as_ledger_error
+from twinledger.core.ledger.names import member_of
 from twinledger.mirror import children
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import Commit, LakeState, read_state
@@ -15,6 +14,7 @@ from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.private_samples import receive
 from twinledger.mirror.following.progress import TablesReport
 from twinledger.mirror.lake.messages import framed, mirror_name
+from twinledger.system.rpc import end_if_cancelled
 
 _MODULE: Final = "twinledger.mirror.iceberg.exporting"
 _NICENESS: Final = 4

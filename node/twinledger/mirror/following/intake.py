@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.client import Ledger, proofs
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.checkpoint import head_of
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.heads.checkpoint import head_of
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.position import Position
 from twinledger.mirror.following import streams, verifying

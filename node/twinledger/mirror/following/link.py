@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.client import Ledger, connect
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.profile import Profile
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.profile import Profile
 
 CALL_SECONDS: Final = 10.0
 """The time limit of a call. A node that exceeds it counts as silent."""

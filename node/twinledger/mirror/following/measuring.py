@@ -7,10 +7,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.metrics import growth
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Tracker
+from twinledger.system.metrics import growth
 
 
 def growth_log(folder: Path, database: Database) -> growth.GrowthLog:

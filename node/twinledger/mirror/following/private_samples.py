@@ -7,13 +7,12 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, NoReturn
 
-from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled, transport_of
+from twinledger.client.internal.connection import transport_of
 from twinledger.client.internal.writing import sender_of
-from twinledger.consortium.members import load_consortium
-from twinledger.files import paths
-from twinledger.files.extras import missing_extra
-from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
-from twinledger.ledger.names import member_of
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.ledger.errors import Code, LedgerError, as_ledger_error
+from twinledger.core.ledger.names import member_of
+from twinledger.core.twins.private.collections import COLLECTIONS, Collection, is_holder
 from twinledger.mirror import children
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.state import StoredState
@@ -24,7 +23,9 @@ from twinledger.mirror.lake.manifest import Head, lake_errors
 from twinledger.mirror.lake.messages import Call, News, Reply, Start, framed
 from twinledger.mirror.lake.node_calls import Client, NodeCalls
 from twinledger.mirror.lake.report import LakeReport
-from twinledger.twins.private.collections import COLLECTIONS, Collection, is_holder
+from twinledger.system.files import paths
+from twinledger.system.files.extras import missing_extra
+from twinledger.system.rpc import cancel_and_wait, end_if_cancelled
 
 _MODULE: Final = "twinledger.mirror.lake.keeping"
 _NICENESS: Final = 2

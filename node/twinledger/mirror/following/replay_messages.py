@@ -5,7 +5,7 @@ import pickle
 import struct
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror import children
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.versions.storing import ReplayedBlock

@@ -8,12 +8,12 @@ from contextlib import asynccontextmanager
 from importlib import import_module
 from typing import Final, NoReturn
 
-from twinledger.client.internal.connection import end_if_cancelled
-from twinledger.files import platform
-from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
+from twinledger.core.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Tracker
 from twinledger.mirror.following.storing import Store
+from twinledger.system.files import platform
+from twinledger.system.rpc import end_if_cancelled
 
 _REST_SECONDS_MAX: Final = 5.0
 

@@ -19,9 +19,9 @@ from typing import IO, Final
 
 from google.protobuf.message import DecodeError
 
-from twinledger.files import paths, platform
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files import paths, platform
+from twinledger.system.files.user_files import errors_naming
 from twinledger.v1.mirror_service_pb2 import StreamStateResponse
 
 _LENGTH: Final = struct.Struct(">I")

@@ -13,8 +13,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Final, Self
 
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.following.progress import (
     OutputReport,
     Phase,
@@ -22,6 +21,7 @@ from twinledger.mirror.following.progress import (
     TriggerReport,
     WebhookReport,
 )
+from twinledger.system.files.user_files import errors_naming
 
 FILE_NAME: Final = "status.json"
 _SIZE: Final = 32_768

@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.failures import is_database_failure

@@ -8,9 +8,10 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client import Ledger
-from twinledger.client.internal.connection import RemoteNode, end_if_cancelled, from_rpc, session_of
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
+from twinledger.client.internal.connection import RemoteNode, session_of
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.system.rpc import end_if_cancelled, from_rpc
 from twinledger.v1 import mirror_service_pb2 as pb
 
 _STATE_SILENT_SECONDS: Final = 60.0

@@ -8,17 +8,17 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.consortium.witnesses import check_certificate, member_of
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.checkpoint import epoch_of, head_of
-from twinledger.ledger.heads.note import SignedNote
-from twinledger.ledger.receipt import decode_refusals, receipts_match
-from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.core.consortium.witnesses import check_certificate, member_of
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.heads.checkpoint import epoch_of, head_of
+from twinledger.core.ledger.heads.note import SignedNote
+from twinledger.core.ledger.receipt import decode_refusals, receipts_match
+from twinledger.core.ledger.trees.merkle import tree_hash
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.checking.result import Proven
+from twinledger.core.proofs.verify import verify
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.checking.result import Proven
-from twinledger.proofs.verify import verify
 from twinledger.v1 import mirror_service_pb2 as pb
 
 BLOCK_BYTES_MAX: Final = 512 << 20

@@ -7,10 +7,10 @@ from enum import StrEnum
 from typing import Any, Final
 
 from twinledger.client import TracedRelationship, TracedTwin
-from twinledger.ledger import names
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
 
 STEPS_MAX: Final = 1_000
 TWINS_DEFAULT: Final = 10_000

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
-from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX, is_in_degrees
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.core.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX, is_in_degrees
+from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.mirror.graphs.layout import Point
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Quantity, number_in

@@ -18,9 +18,9 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 import networkx as nx
 
 from twinledger.client import TracedTwin
-from twinledger.ledger.escapes import name_entry, relationship_name, twin_name, with_own_names
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.escapes import name_entry, relationship_name, twin_name, with_own_names
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.untrusted import printable
 from twinledger.mirror.graphs import layout
 from twinledger.mirror.graphs.answers import DescribedRelationship, Graph, Question
 from twinledger.mirror.graphs.layout import Layered, Link, Point

@@ -17,7 +17,9 @@ from typing import Any, Final, Self, TypeAlias
 
 from sqlalchemy import Select, and_, bindparam, false, func, literal, select
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.predictions.form import RELATIONSHIP as PREDICTS
+from twinledger.core.twins.access_rules import RELATIONSHIPS
 from twinledger.mirror.database import schema
 from twinledger.mirror.graphs import answers
 from twinledger.mirror.graphs.answers import Cut, Scope
@@ -26,8 +28,6 @@ from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
-from twinledger.predictions.form import RELATIONSHIP as PREDICTS
-from twinledger.twins.access_rules import RELATIONSHIPS
 
 Edge: TypeAlias = tuple[str, str, str]
 """A relationship's source, name and target."""

@@ -12,7 +12,7 @@ from fractions import Fraction
 from functools import partial
 from typing import Final
 
-from twinledger.inputs.units import SAME, conversion
+from twinledger.core.inputs.units import SAME, conversion
 from twinledger.mirror.graphs import coordinates, layout
 from twinledger.mirror.graphs.answers import Scope
 from twinledger.mirror.graphs.coordinates import Source

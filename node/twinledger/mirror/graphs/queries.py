@@ -13,7 +13,8 @@ from typing import Final, TypeAlias
 import networkx as nx
 
 from twinledger.client import TracedRelationship, TracedTwin
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.graphs.answers import (
     TWINS_MAX,
     DescribedRelationship,
@@ -29,7 +30,6 @@ from twinledger.mirror.reading.filtering.filters import Filter
 from twinledger.mirror.reading.sql import link_properties
 from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.phrases import plural
 
 CYCLES_MAX: Final = 100
 """How many cycles an answer spells out. Its twins and relationships cover the others too."""

@@ -6,7 +6,7 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.mirror.graphs import coordinates
 from twinledger.mirror.graphs.coordinates import Source
 from twinledger.mirror.graphs.layout import Point

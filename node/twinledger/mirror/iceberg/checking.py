@@ -16,9 +16,10 @@ from typing import Any, Final
 import pyarrow as pa
 from sqlalchemy import Connection
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.twins.private.bindings import find_binding
 from twinledger.mirror.database import lake_index
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import Finding
@@ -40,7 +41,6 @@ from twinledger.mirror.iceberg.stores import open_store
 from twinledger.mirror.lake.copies import LakeLink
 from twinledger.mirror.lake.keeping.rows import pc
 from twinledger.mirror.lake.keeping.work import QuickState
-from twinledger.twins.private.bindings import find_binding
 
 ALL_HEIGHTS: Final = range(INT_MAX)
 _ROWS_AT_ONCE: Final = 8_192

@@ -15,9 +15,9 @@ from typing import Any, Final
 import pyarrow as pa
 from pyarrow import parquet
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.database.lake_index import PUBLIC, LakeFile
 from twinledger.mirror.iceberg.stores import Store
 from twinledger.mirror.lake.keeping.encodings import writer_options

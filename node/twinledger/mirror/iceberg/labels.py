@@ -8,11 +8,11 @@ from typing import Any, Final
 import pyarrow as pa
 from sqlalchemy import Connection, select
 
+from twinledger.core.twins.models import ModelRecord, describing, model_key
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.lake.keeping.rows import pc
-from twinledger.twins.models import ModelRecord, describing, model_key
-from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
 ADDRESS: Final = ("slot", "time_us", "segment", "position")

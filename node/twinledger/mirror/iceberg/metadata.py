@@ -25,7 +25,7 @@ from pyiceberg.table.sorting import UNSORTED_SORT_ORDER
 from pyiceberg.transforms import DayTransform
 from pyiceberg.typedef import Record
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.lake_index import LakeFile
 from twinledger.mirror.iceberg.files import stored_schema
 from twinledger.mirror.iceberg.stores import Store

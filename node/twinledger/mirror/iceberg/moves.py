@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection, func, select
 
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.database import moved_samples, schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import FILES, PUBLIC_SAMPLES

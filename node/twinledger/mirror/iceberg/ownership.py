@@ -9,7 +9,7 @@ import secrets
 from pathlib import Path
 from typing import Any, Final
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.lake_index import TABLES, LakeState
 from twinledger.mirror.iceberg.stores import MARKER, Store, parse_location
 from twinledger.mirror.lake.copies import LakeLink

@@ -15,8 +15,11 @@ import pyarrow as pa
 from pyarrow import parquet
 from sqlalchemy import Connection
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.private.bindings import find_binding
+from twinledger.core.twins.private.collections import find_collection, first_kept_day
+from twinledger.core.twins.private.keys import SERIES_SHIFT
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import PRIVATE_CORRECTIONS, PRIVATE_SAMPLES
 from twinledger.mirror.database.position import read_position
@@ -27,9 +30,6 @@ from twinledger.mirror.lake.integrity import require_intact
 from twinledger.mirror.lake.keeping.rows import pc
 from twinledger.mirror.lake.keeping.work import QuickState
 from twinledger.mirror.lake.manifest import FOLDER_NAME, File, Kind, Manifest, lake_errors
-from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.collections import find_collection, first_kept_day
-from twinledger.twins.private.keys import SERIES_SHIFT
 
 _NAMES_MAX: Final = 500_000
 Names = dict[int, tuple[str, str]]

@@ -10,8 +10,8 @@ from typing import Any, Final
 import pyarrow as pa
 from sqlalchemy import Connection, and_, select
 
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import streamed

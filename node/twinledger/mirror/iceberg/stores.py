@@ -8,9 +8,9 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final, Protocol
 
-from twinledger.files import durable, paths, platform
-from twinledger.files.extras import needing_extra
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files import durable, paths, platform
+from twinledger.system.files.extras import needing_extra
 
 MARKER_FOLDER: Final = "owner"
 MARKER: Final = f"{MARKER_FOLDER}/twinledger.json"

@@ -11,9 +11,9 @@ import numpy as np
 import pyarrow as pa
 from sqlalchemy import Connection
 
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.database.lake_index import (
     FILES,

@@ -3,14 +3,14 @@
 from contextlib import closing, suppress
 from pathlib import Path
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.twins.private.days import find_day
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import Finding
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.lake.holding import is_on_chain
 from twinledger.mirror.lake.integrity import is_intact
 from twinledger.mirror.lake.manifest import FOLDER_NAME, DayId, Manifest, lake_errors
-from twinledger.twins.private.days import find_day
 
 
 def check_lake(database: Database, folder: Path, *, repairs: bool = False) -> list[Finding]:

@@ -10,11 +10,11 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection
 
-from twinledger.files import durable, paths
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.lake.manifest import Manifest
+from twinledger.system.files import durable, paths
+from twinledger.system.files.user_files import errors_naming
 
 LINK_FILE: Final = "iceberg.json"
 EPISODES_FILE: Final = "private-episodes.sqlite"

@@ -9,10 +9,10 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
-from twinledger.files.extras import needing_extra
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.lake.manifest import damaged
 from twinledger.mirror.lake.statements import quoted
+from twinledger.system.files.extras import needing_extra
 
 _SETTINGS: Final[dict[str, Any]] = {
     "autoinstall_known_extensions": False,

@@ -6,12 +6,12 @@ from pathlib import Path
 
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.state import StateView
+from twinledger.core.ledger.state import StateView
+from twinledger.core.twins.private.bindings import find_numbered_twin, private_series_of
+from twinledger.core.twins.private.collections import Collection, changes
+from twinledger.core.twins.private.days import Day
 from twinledger.mirror.database import schema
 from twinledger.mirror.lake.manifest import Head
-from twinledger.twins.private.bindings import find_numbered_twin, private_series_of
-from twinledger.twins.private.collections import Collection, changes
-from twinledger.twins.private.days import Day
 
 
 def lost_slots(state: StateView, record: Collection, member: str, revision: int) -> Iterator[int]:

@@ -11,14 +11,14 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from twinledger.files import paths
-from twinledger.files.migration import Format, Migration, Progress
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.segments.leaves import Omission
+from twinledger.core.twins.private.days import Seal, SegmentEntry, chain_links
+from twinledger.core.twins.private.keys import ROOT_BYTES
 from twinledger.mirror.database.failures import file_error
-from twinledger.segments.leaves import Omission
-from twinledger.twins.private.days import Seal, SegmentEntry, chain_links
-from twinledger.twins.private.keys import ROOT_BYTES
+from twinledger.system.files import paths
+from twinledger.system.files.migration import Format, Migration, Progress
 
 FOLDER_NAME: Final = "lake"
 FILE_NAME: Final = "manifest.db"

@@ -9,11 +9,11 @@ import secrets
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from twinledger.files import durable, paths
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.names import IdentityName
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.names import IdentityName
 from twinledger.mirror.lake.manifest import Head
 from twinledger.mirror.lake.report import LakeReport
+from twinledger.system.files import durable, paths
 
 LENGTH_BYTES: Final = 4
 NAME_FILE: Final = "lake-name"

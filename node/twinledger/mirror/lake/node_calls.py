@@ -7,8 +7,8 @@ from contextlib import aclosing
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from twinledger.core.twins.private.days import Day, Seal, SegmentEntry
 from twinledger.mirror.lake.manifest import DayId
-from twinledger.twins.private.days import Day, Seal, SegmentEntry
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.private_series_pb2 import AnswerSeal, SealDay
 

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final
 
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.lake.manifest import MISSING, UNDONE, DayId, Kind, Manifest
-from twinledger.proofs.wording.phrases import plural
 
 _LISTED_MAX: Final = 10
 _OMITTED: Final = f"""

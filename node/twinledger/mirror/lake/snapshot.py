@@ -19,10 +19,17 @@ from typing import Any, Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.canonical import INT_MAX, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.core.ledger.canonical import INT_MAX, encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.names import IdentityName, member_of
+from twinledger.core.proofs.series.gaps import Gap, GapKind
+from twinledger.core.segments.leaves import Omission
+from twinledger.core.twins.private.bindings import find_binding
+from twinledger.core.twins.private.collections import find_collection, first_kept_day
+from twinledger.core.twins.private.days import SegmentEntry, find_day
+from twinledger.core.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, SERIES_SHIFT
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.database.connecting import Database, refuse_when_late
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.lake import statements
@@ -42,13 +49,6 @@ from twinledger.mirror.lake.manifest import (
     lake_errors,
 )
 from twinledger.mirror.lake.statements import among
-from twinledger.proofs.series.gaps import Gap, GapKind
-from twinledger.segments.leaves import Omission
-from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.collections import find_collection, first_kept_day
-from twinledger.twins.private.days import SegmentEntry, find_day
-from twinledger.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, SERIES_SHIFT
-from twinledger.twins.records import Origin
 
 Slots = Iterable[int] | None
 """Some slots, or None for all."""

@@ -5,16 +5,16 @@ from typing import Final
 
 from sqlalchemy import select
 
-from twinledger.consortium.files.genesis import read_genesis
-from twinledger.consortium.members import Consortium, Member, load_consortium
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
+from twinledger.core.consortium.files.genesis import read_genesis
+from twinledger.core.consortium.members import Consortium, Member, load_consortium
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.proofs.bundle import Bundle, ChangeProof, GenesisAnchor
+from twinledger.core.proofs.wording.phrases import listing, time_text
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.versions.lookups import covered_ranges
 from twinledger.mirror.past.replay.coverage import Coverage, replay_failure, span_at
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.bundle import Bundle, ChangeProof, GenesisAnchor
-from twinledger.proofs.wording.phrases import listing, time_text
 
 _BLOCKS: Final = schema.blocks.c
 _RETRY_AFTER_US: Final = 5_000_000

@@ -14,14 +14,34 @@ from typing import Final
 
 from sqlalchemy import select
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt, receipts_match
-from twinledger.ledger.trees import history_tree
-from twinledger.ledger.trees.merkle import node_hash, tree_hash
-from twinledger.ledger.trees.state_proof import End, StateProof, verify_presence
-from twinledger.ledger.trees.state_tree_page import path_of
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.receipt import Receipt, receipts_match
+from twinledger.core.ledger.trees import history_tree
+from twinledger.core.ledger.trees.merkle import node_hash, tree_hash
+from twinledger.core.ledger.trees.state_proof import End, StateProof, verify_presence
+from twinledger.core.ledger.trees.state_tree_page import path_of
+from twinledger.core.proofs.building.sources import (
+    Location,
+    ProvenLeaf,
+    ProvenTwin,
+    ProvenValue,
+    UpdateLocation,
+)
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.state_keys import twin_key
+from twinledger.core.twins.state_kinds import (
+    LeafPosition,
+    leaf_record_key,
+    leaf_records,
+    state_leaf_kind,
+    twin_leaf,
+    twin_leaves,
+)
+from twinledger.core.twins.tree import leaf_change
+from twinledger.core.twins.tree import path_of as twin_path_of
+from twinledger.core.twins.tree_proof import verify_leaf, verify_leaves
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body
 from twinledger.mirror.database.versions.buckets import Tree
@@ -32,26 +52,6 @@ from twinledger.mirror.past.advice import uncovered, with_members
 from twinledger.mirror.past.progress import OnProgress, no_progress
 from twinledger.mirror.past.trees import Trees
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.building.sources import (
-    Location,
-    ProvenLeaf,
-    ProvenTwin,
-    ProvenValue,
-    UpdateLocation,
-)
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_keys import twin_key
-from twinledger.twins.state_kinds import (
-    LeafPosition,
-    leaf_record_key,
-    leaf_records,
-    state_leaf_kind,
-    twin_leaf,
-    twin_leaves,
-)
-from twinledger.twins.tree import leaf_change
-from twinledger.twins.tree import path_of as twin_path_of
-from twinledger.twins.tree_proof import verify_leaf, verify_leaves
 
 _LEVELS_IN_A_TILE: Final = subtrees.WIDTH.bit_length() - 1
 _TREES_KEPT: Final = 64

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.reading.mirror import Mirror, end_turn
 from twinledger.mirror.reading.view import View

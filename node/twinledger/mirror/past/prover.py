@@ -11,21 +11,21 @@ from typing import Final
 from sqlalchemy import select
 
 from twinledger.client import Proof
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.checkpoint import head_of
-from twinledger.ledger.trees.history_proof import encode_path
-from twinledger.ledger.trees.history_tree import SubtreeId
-from twinledger.ledger.trees.merkle import leaf_hash, node_hash
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.heads.checkpoint import head_of
+from twinledger.core.ledger.trees.history_proof import encode_path
+from twinledger.core.ledger.trees.history_tree import SubtreeId
+from twinledger.core.ledger.trees.merkle import leaf_hash, node_hash
+from twinledger.core.proofs.building.builder import Builder, too_large
+from twinledger.core.proofs.building.change_paths import ChangePaths
+from twinledger.core.proofs.bundle import MAX_BYTES, Bundle
+from twinledger.core.proofs.claims import BlockProof, Claim, HeadClaim, TransactionsClaim
+from twinledger.core.proofs.verify import verify
 from twinledger.mirror.database import schema
 from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.past.progress import OnProgress, no_progress
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.building.builder import Builder, too_large
-from twinledger.proofs.building.change_paths import ChangePaths
-from twinledger.proofs.bundle import MAX_BYTES, Bundle
-from twinledger.proofs.claims import BlockProof, Claim, HeadClaim, TransactionsClaim
-from twinledger.proofs.verify import verify
 
 _HASH_SIZE: Final = 32
 

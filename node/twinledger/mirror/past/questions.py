@@ -4,13 +4,13 @@ import asyncio
 from dataclasses import replace
 
 from twinledger.client import Proof, Question, TrustedHead, proofs
-from twinledger.ledger.header import BlockHeader
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.proofs.building.permitted_claims import PermittedClaims
+from twinledger.core.proofs.visibility import BlockContent, ProofVisibility
+from twinledger.core.queries.updates import updates_of
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.past.prover import Prover
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.building.permitted_claims import PermittedClaims
-from twinledger.proofs.visibility import BlockContent, ProofVisibility
-from twinledger.queries.updates import updates_of
 
 
 class PermittedProver:

@@ -12,8 +12,8 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.trees.state_proof import StateProof
-from twinledger.ledger.trees.state_tree import Change, state_change
+from twinledger.core.ledger.trees.state_proof import StateProof
+from twinledger.core.ledger.trees.state_tree import Change, state_change
 from twinledger.mirror.database.failures import typed_errors
 from twinledger.mirror.database.roots import SCRATCH_NAME, open_scratch
 from twinledger.mirror.database.versions import lookups

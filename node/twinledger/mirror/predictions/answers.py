@@ -4,10 +4,10 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
+from twinledger.core.predictions.form import ModelHash, PredictionInput, PredictionTarget
+from twinledger.core.predictions.scoring import AnomalyScore, ForecastScore
+from twinledger.core.proofs.series.gaps import Gap
 from twinledger.mirror.reading.answers import sparse_json
-from twinledger.predictions.form import ModelHash, PredictionInput, PredictionTarget
-from twinledger.predictions.scoring import AnomalyScore, ForecastScore
-from twinledger.proofs.series.gaps import Gap
 
 
 class InputCheck(StrEnum):

@@ -5,9 +5,11 @@ from typing import Any, NamedTuple
 
 from sqlalchemy import Select
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.predictions.scoring import Recorded
+from twinledger.core.proofs.series.gaps import Gap
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.sql import bindings
@@ -22,8 +24,6 @@ from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.sql.private.fleet import Counted
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
-from twinledger.predictions.scoring import Recorded
-from twinledger.proofs.series.gaps import Gap
 
 
 class Outcomes(NamedTuple):

@@ -9,8 +9,16 @@ from typing import Final
 
 from sqlalchemy import select
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.predictions import form, scoring
+from twinledger.core.predictions.form import (
+    Prediction,
+    PredictionInput,
+    PredictionKind,
+)
+from twinledger.core.predictions.scoring import AnomalyScore, ComparedPoint, Recorded
+from twinledger.core.proofs.series.gaps import merged, refuse_figures
 from twinledger.mirror.database import schema
 from twinledger.mirror.predictions.answers import (
     InputCheck,
@@ -32,14 +40,6 @@ from twinledger.mirror.reading.sql.old_samples import (
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private.fleet import Counted
 from twinledger.mirror.reading.view import Budget, View
-from twinledger.predictions import form, scoring
-from twinledger.predictions.form import (
-    Prediction,
-    PredictionInput,
-    PredictionKind,
-)
-from twinledger.predictions.scoring import AnomalyScore, ComparedPoint, Recorded
-from twinledger.proofs.series.gaps import merged, refuse_figures
 
 PREDICTORS_MAX: Final = 100
 PREDICTIONS_MAX: Final = 500

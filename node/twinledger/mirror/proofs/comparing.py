@@ -14,14 +14,22 @@ from sqlalchemy import Row, func, select
 
 from twinledger.client import TwinUpdate
 from twinledger.client.internal.writing import batch_values, from_message
-from twinledger.ledger.canonical import CanonicalValue, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Receipt, receipts_match
-from twinledger.ledger.state import decode_leaf
-from twinledger.ledger.transaction import author_names
-from twinledger.ledger.trees.merkle import tree_hash
+from twinledger.core.ledger.canonical import CanonicalValue, encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.receipt import Receipt, receipts_match
+from twinledger.core.ledger.state import decode_leaf
+from twinledger.core.ledger.transaction import author_names
+from twinledger.core.ledger.trees.merkle import tree_hash
+from twinledger.core.proofs import claims
+from twinledger.core.proofs.checking.totals import totals_in
+from twinledger.core.queries.updates import updates_of
+from twinledger.core.twins import state_kinds
+from twinledger.core.twins.private.bindings import PRIVATE_SERIES, find_private_series
+from twinledger.core.twins.records import Action, Origin, Property, Relationship, Series, TwinRecord
+from twinledger.core.twins.series.range_totals import Totals, combined, of_periods
+from twinledger.core.twins.series.totals import TotalsKey
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading import chain, twins
 from twinledger.mirror.reading.answers import (
@@ -41,14 +49,6 @@ from twinledger.mirror.reading.sql.old_samples import (
 )
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.proofs import claims
-from twinledger.proofs.checking.totals import totals_in
-from twinledger.queries.updates import updates_of
-from twinledger.twins import state_kinds
-from twinledger.twins.private.bindings import PRIVATE_SERIES, find_private_series
-from twinledger.twins.records import Action, Origin, Property, Relationship, Series, TwinRecord
-from twinledger.twins.series.range_totals import Totals, combined, of_periods
-from twinledger.twins.series.totals import TotalsKey
 
 DIFFERENCES: Final = Counter(
     "twinledger_mirror_proof_differences", "Proofs that contradicted the tables.", registry=None

@@ -9,16 +9,16 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, cast
 
 from twinledger.client import Proof, Question
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import effect_id
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.receipt import effect_id
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.claims import TransactionsClaim
+from twinledger.core.proofs.verify import verify
 from twinledger.mirror.past import jobs
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.past.questions import PermittedProver
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.claims import TransactionsClaim
-from twinledger.proofs.verify import verify
 
 FETCHING_S: Final = 10.0
 _LACKING: Final = (Code.MIRROR_NOT_READY, Code.REPLAY_FAILED, Code.PRUNED)

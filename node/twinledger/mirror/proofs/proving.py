@@ -20,9 +20,27 @@ from typing import Any, Concatenate, Final, cast
 from sqlalchemy import Row, select
 
 from twinledger.client import Proof, Question, proofs
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs import approvals
+from twinledger.core.proofs.bundle import MAX_BYTES
+from twinledger.core.proofs.checking.series import disclosed_bindings
+from twinledger.core.proofs.claims import (
+    PartsClaim,
+    PropertyClaim,
+    SeriesClaim,
+    StateClaim,
+    TwinClaim,
+)
+from twinledger.core.proofs.series.gaps import only_by_period
+from twinledger.core.proofs.series.scope import Scope
+from twinledger.core.proofs.visibility import MAX_ASKED, BlockContent, ProofVisibility
+from twinledger.core.queries.updates import updates_of
+from twinledger.core.twins import state_kinds
+from twinledger.core.twins.approvals import approval_key
+from twinledger.core.twins.private.bindings import find_private_series
+from twinledger.core.twins.series.range_totals import covering_keys
 from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing, fetching
 from twinledger.mirror.proofs.fetching import Attempt
@@ -35,18 +53,6 @@ from twinledger.mirror.reading.sql.old_samples import (
     Take,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.proofs import approvals
-from twinledger.proofs.bundle import MAX_BYTES
-from twinledger.proofs.checking.series import disclosed_bindings
-from twinledger.proofs.claims import PartsClaim, PropertyClaim, SeriesClaim, StateClaim, TwinClaim
-from twinledger.proofs.series.gaps import only_by_period
-from twinledger.proofs.series.scope import Scope
-from twinledger.proofs.visibility import MAX_ASKED, BlockContent, ProofVisibility
-from twinledger.queries.updates import updates_of
-from twinledger.twins import state_kinds
-from twinledger.twins.approvals import approval_key
-from twinledger.twins.private.bindings import find_private_series
-from twinledger.twins.series.range_totals import covering_keys
 
 _TRANSACTIONS: Final = schema.transactions.c
 _CHANGES: Final = schema.changes.c

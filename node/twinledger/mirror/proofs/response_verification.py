@@ -11,10 +11,24 @@ from typing import Final, NamedTuple, cast
 
 from twinledger.client import ChangedProperty, Proof, TwinUpdate
 from twinledger.client.internal.writing import from_message
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import Receipt
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.proofs.claims import (
+    BlockOutcomes,
+    PropertyClaim,
+    TransactionClaim,
+    TransactionsClaim,
+)
+from twinledger.core.proofs.series.gaps import GapKind
+from twinledger.core.proofs.series.result import ProvenSeries
+from twinledger.core.queries.updates import updates_of
+from twinledger.core.twins.commands import Command
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.effects import EffectRecord
+from twinledger.core.twins.operations.registry import observed_at_us
+from twinledger.core.twins.records import Action, Origin
 from twinledger.mirror.proofs import comparing, proving
 from twinledger.mirror.proofs.comparing import require_equal, same
 from twinledger.mirror.reading.answers import (
@@ -30,20 +44,6 @@ from twinledger.mirror.reading.series.totals import SeriesTotals
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.claims import (
-    BlockOutcomes,
-    PropertyClaim,
-    TransactionClaim,
-    TransactionsClaim,
-)
-from twinledger.proofs.series.gaps import GapKind
-from twinledger.proofs.series.result import ProvenSeries
-from twinledger.queries.updates import updates_of
-from twinledger.twins.commands import Command
-from twinledger.twins.content.records import Content
-from twinledger.twins.effects import EffectRecord
-from twinledger.twins.operations.registry import observed_at_us
-from twinledger.twins.records import Action, Origin
 from twinledger.v1 import twin_service_pb2 as pb
 
 _NO_AUTHOR: Final = "who reported it"

@@ -10,16 +10,16 @@ from enum import StrEnum
 from typing import Any, Final
 
 from twinledger.client import Cursor, TwinPolicy, TwinUpdate
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code
-from twinledger.ledger.escapes import name_entry, names_entry
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.proofs.series.gaps import DOUBTS, Gap
-from twinledger.twins.access_rules import RELATIONSHIPS, TELEMETRY
-from twinledger.twins.commands import Command
-from twinledger.twins.content.records import Content
-from twinledger.twins.private.retention import Retention
-from twinledger.twins.records import Origin
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.escapes import name_entry, names_entry
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.proofs.series.gaps import DOUBTS, Gap
+from twinledger.core.twins.access_rules import RELATIONSHIPS, TELEMETRY
+from twinledger.core.twins.commands import Command
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.private.retention import Retention
+from twinledger.core.twins.records import Origin
 
 SERIES_PREFIX: Final = f"{TELEMETRY}/"
 RELATIONSHIP_PREFIX: Final = f"{RELATIONSHIPS}/"

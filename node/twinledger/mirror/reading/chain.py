@@ -11,12 +11,12 @@ from typing import Any, Final
 from sqlalchemy import Row, Select, select
 
 from twinledger.client.internal.reading import body_of
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.checkpoint import head_of
-from twinledger.ledger.json_form import operation_json, record_to_json
-from twinledger.ledger.receipt import (
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.heads.checkpoint import head_of
+from twinledger.core.ledger.json_form import operation_json, record_to_json
+from twinledger.core.ledger.receipt import (
     APPROVAL_KINDS,
     RULE_KINDS,
     Event,
@@ -27,14 +27,14 @@ from twinledger.ledger.receipt import (
     Refusal,
     firings,
 )
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.wording.catalogue import describe
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql.lookups import clamped
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.wording.catalogue import describe
 from twinledger.v1.operation_pb2 import Operation
 
 _BLOCKS: Final = schema.blocks.c

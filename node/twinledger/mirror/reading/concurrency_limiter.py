@@ -11,8 +11,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName, member_of
 
 REQUESTS_OF_ONE_MAX: Final = 128
 """The most requests of one identity, running or waiting."""

@@ -10,24 +10,24 @@ from typing import Any
 
 from sqlalchemy import select
 
-from twinledger.consortium.governance import proposals as stored
-from twinledger.consortium.governance.plan import Plan, plan
-from twinledger.consortium.governance.proposals import Proposal, Status
-from twinledger.consortium.governance.protocol import Protocol, load_protocol
-from twinledger.consortium.identities import IdentityRecord, find_identity
-from twinledger.consortium.members import Consortium, load_consortium
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.governance import proposals as stored
+from twinledger.core.consortium.governance.plan import Plan, plan
+from twinledger.core.consortium.governance.proposals import Proposal, Status
+from twinledger.core.consortium.governance.protocol import Protocol, load_protocol
+from twinledger.core.consortium.identities import IdentityRecord, find_identity
+from twinledger.core.consortium.members import Consortium, load_consortium
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json
+from twinledger.core.ledger.roles import Role
+from twinledger.core.proofs.wording.proposals import meaning
+from twinledger.core.twins import fleets
+from twinledger.core.twins.access_rules import FleetRule
+from twinledger.core.twins.models import ModelRecord, model_key
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit, split
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.proposals import meaning
-from twinledger.twins import fleets
-from twinledger.twins.access_rules import FleetRule
-from twinledger.twins.models import ModelRecord, model_key
 
 _MODELS_PAGE_MAX = 100
 _UNVOTED_EXAMINED = 200

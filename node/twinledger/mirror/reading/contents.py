@@ -13,18 +13,18 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from twinledger.client import HolderStatus, OpenedContent, TwinUpdate
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.content.reference import Reference
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.names import MemberName
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.content.reference import Reference
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.content.records import Content, find_content, find_version
+from twinledger.core.twins.content.rights import may_hold, may_read
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.mirror import Mirror, as_mirror, for_principal
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
-from twinledger.twins.content.records import Content, find_content, find_version
-from twinledger.twins.content.rights import may_hold, may_read
 
 ASKING_S: Final = 5.0
 """How long a page waits for the mirror to catch up, and again for the node's answer.

@@ -12,8 +12,10 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, or_, select
 
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.custody import CustodyKind
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.reading.answers import Page
@@ -22,8 +24,6 @@ from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.custody import CustodyKind
-from twinledger.twins.records import Origin
 
 CREATION: Final = "creation"
 _REPORTS: Final = [each.value for each in CustodyKind if each.is_report]

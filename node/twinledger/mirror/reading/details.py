@@ -12,8 +12,14 @@ from typing import Any, Final
 from sqlalchemy import func, literal, select, union
 
 from twinledger.client import TwinPolicy
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import Section, TwinId
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import Section, TwinId
+from twinledger.core.proofs.series.gaps import GapKind
+from twinledger.core.twins.commands import Command
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.private.retention import retentions_of
+from twinledger.core.twins.records import Origin, TwinRecord
+from twinledger.core.twins.state_kinds import COMMAND, CONTENT, leaf_records, twin_content
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading import custody, history, path_values
 from twinledger.mirror.reading.answers import (
@@ -39,12 +45,6 @@ from twinledger.mirror.reading.sql.old_samples import (
 from twinledger.mirror.reading.sql.private import fleet, gaps, latest
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import GapKind
-from twinledger.twins.commands import Command
-from twinledger.twins.content.records import Content
-from twinledger.twins.private.retention import retentions_of
-from twinledger.twins.records import Origin, TwinRecord
-from twinledger.twins.state_kinds import COMMAND, CONTENT, leaf_records, twin_content
 
 INCOMING_MAX: Final = 1_000
 _IDS_PER_QUERY: Final = 500

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from sqlalchemy import FromClause, Select, func, select, true
 
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantity, Span

@@ -14,7 +14,7 @@ import psycopg
 from sqlalchemy import Connection, MetaData
 from sqlalchemy.schema import CreateTable
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import between_snapshots, driver_of, is_sqlite
 

@@ -16,7 +16,7 @@ import psycopg
 from psycopg.adapt import PyFormat, Transformer
 from sqlalchemy import Connection
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import between_snapshots, driver_of, is_sqlite
 
 _BYTES_MAX: Final = 4 << 20

@@ -10,13 +10,19 @@ from sqlalchemy import Row, Select, bindparam, func, or_, select, true, tuple_
 
 from twinledger.client import Cursor, TwinUpdate
 from twinledger.client.internal.reading import before_its_transaction, updates_of_block
-from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.proofs.wording.catalogue import describe
+from twinledger.core.queries.updates import WHOLE_BLOCK, updates_of
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.operations.registry import read_operation
+from twinledger.core.twins.operations.telemetry import Record
+from twinledger.core.twins.records import TwinRecord
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import incoming
 from twinledger.mirror.reading.answers import (
@@ -33,12 +39,6 @@ from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Rows, clamped, logged_keys
 from twinledger.mirror.reading.sql.old_samples import Need
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.catalogue import describe
-from twinledger.queries.updates import WHOLE_BLOCK, updates_of
-from twinledger.twins.content.records import Content
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.operations.telemetry import Record
-from twinledger.twins.records import TwinRecord
 from twinledger.v1 import twin_service_pb2 as pb
 
 WATCHED_MAX: Final = 100

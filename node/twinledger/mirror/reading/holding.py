@@ -6,9 +6,9 @@ from typing import Final, NamedTuple, Self
 
 from sqlalchemy import or_, select
 
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import first_few
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import first_few
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.reading import custody, warnings

@@ -10,11 +10,10 @@ from pathlib import Path
 from typing import Any, Concatenate, Final
 
 from twinledger.client import Ledger
-from twinledger.consortium.members import load_consortium
-from twinledger.files import paths, platform
-from twinledger.ledger.catalogue import CATALOGUE, entry
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import member_of
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.ledger.catalogue import CATALOGUE, entry
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.lake.engine import missing_library
@@ -22,6 +21,7 @@ from twinledger.mirror.lake.snapshot import Snapshot
 from twinledger.mirror.reading import hidden_parameters
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.view import LakeAccess, View
+from twinledger.system.files import paths, platform
 
 THREADS: Final = 4
 LAKE_WAIT_S = 2.0

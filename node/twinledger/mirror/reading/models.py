@@ -3,10 +3,10 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from twinledger.core.twins.models import ModelRecord, describing, model_key
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.view import View
-from twinledger.twins.models import ModelRecord, describing, model_key
-from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import ComplexSchema, Labels, Model
 
 

@@ -10,12 +10,12 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from twinledger.inputs.steps import Steps
-from twinledger.inputs.units import SAME, conversion
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.inputs.units import SAME, conversion
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.untrusted import excerpt, printable
 from twinledger.mirror.database.deriving.typed_values import Kind, fold, typed, typed_text
 from twinledger.mirror.reading.filtering import declarations
 from twinledger.mirror.reading.filtering.filters import Condition, Operand, Operator

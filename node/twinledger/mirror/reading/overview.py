@@ -6,11 +6,12 @@ from typing import Final
 
 from sqlalchemy import FromClause, func, select
 
-from twinledger.consortium.governance.proposals import Status
-from twinledger.consortium.members import Consortium
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.governance.proposals import Status
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import chain, consortium
@@ -22,7 +23,6 @@ from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.phrases import plural
 
 LAG_ALARM: Final = 100
 """The number of certified blocks by which a mirror may be behind without an alarm."""

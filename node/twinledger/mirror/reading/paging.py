@@ -15,8 +15,8 @@ from typing import Any, Final, Self
 
 from sqlalchemy import BigInteger, Select, literal, select, tuple_
 
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.schema import blocks
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import UNSTORABLE

@@ -6,7 +6,7 @@ from typing import Any
 
 from sqlalchemy import literal, select
 
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.series import units

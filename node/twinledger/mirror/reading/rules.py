@@ -10,20 +10,20 @@ from typing import Any, Final
 
 from sqlalchemy import Row, or_, select
 
-from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.rules import records
+from twinledger.core.twins.rules.binding import binding_rules, is_in_force
+from twinledger.core.twins.rules.definitions import FAMILY, Definition, RuleKind, rule_name
+from twinledger.core.twins.rules.protection import contract_in
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.paging import Paging, check_limit
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules import records
-from twinledger.twins.rules.binding import binding_rules, is_in_force
-from twinledger.twins.rules.definitions import FAMILY, Definition, RuleKind, rule_name
-from twinledger.twins.rules.protection import contract_in
 
 PAGE_MAX: Final = 100
 VERSIONS_LISTED: Final = 100

@@ -4,14 +4,14 @@ from collections.abc import Iterable
 
 from sqlalchemy import select
 
+from twinledger.core.twins.fleets import load_fleet
+from twinledger.core.twins.models.naming import ModelNames
+from twinledger.core.twins.private.defaults import load_private_models
+from twinledger.core.twins.rules.definitions import model_scope
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.filtering.model_scope import names
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
-from twinledger.twins.fleets import load_fleet
-from twinledger.twins.models.naming import ModelNames
-from twinledger.twins.private.defaults import load_private_models
-from twinledger.twins.rules.definitions import model_scope
 
 
 def names_for(view: View, typed: Iterable[str], member: str) -> ModelNames:

@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from sqlalchemy import Select, and_, select
 
-from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import path_values, warnings
 from twinledger.mirror.reading.answers import ListedTwin, Page, Point, Value, is_series

@@ -8,16 +8,16 @@ from typing import Any, Final, NamedTuple, Self
 
 from sqlalchemy import Connection, Executable, select
 
-from twinledger.consortium.identities import IdentityRecord, find_identity
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.consortium.identities import IdentityRecord, find_identity
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.private.bindings import TWIN_COUNT_KEY
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.visibility import Visibility
 from twinledger.mirror.database import schema, stretches
 from twinledger.mirror.database.state import SnapshotState, StoredState
 from twinledger.mirror.lake.snapshot import Snapshot
 from twinledger.mirror.reading import fetched_samples, hidden_parameters
-from twinledger.twins.private.bindings import TWIN_COUNT_KEY
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.visibility import Visibility
 
 LARGE_CHARACTERS_MAX: Final = 8 << 20
 """The JSON of all large values that one query may fetch."""

@@ -12,8 +12,10 @@ from typing import Final
 
 from sqlalchemy import literal, select, true
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt, first_few, printable
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt, first_few, printable
+from twinledger.core.proofs.wording.phrases import capital
+from twinledger.core.twins.models.naming import LABEL_PREFIX, unknown_model
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
 from twinledger.mirror.reading import operand_checks
@@ -37,8 +39,6 @@ from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.sql.private import gaps, latest
 from twinledger.mirror.reading.sql.selecting import Selection, resolved
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.phrases import capital
-from twinledger.twins.models.naming import LABEL_PREFIX, unknown_model
 
 _NAMED_MAX: Final = 10
 _LENGTH_MAX: Final = 2_000

@@ -6,16 +6,7 @@ from typing import Any, Final
 from sqlalchemy import Select, select
 
 from twinledger.client.internal.governing import SAMPLED_TWINS
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.database import schema
-from twinledger.mirror.reading import consortium, rules, short_names
-from twinledger.mirror.reading.answers import SERIES_PREFIX
-from twinledger.mirror.reading.filtering import model_scope
-from twinledger.mirror.reading.series.past_values import keys_holding
-from twinledger.mirror.reading.sql import bindings, rights
-from twinledger.mirror.reading.view import View
-from twinledger.mirror.trials.answers import RuleCheck, RuleProblem, TypedPart
-from twinledger.rule_text import (
+from twinledger.client.rule_text import (
     Checked,
     InvalidRule,
     Problem,
@@ -26,10 +17,19 @@ from twinledger.rule_text import (
     outline,
     require_protocol,
 )
-from twinledger.twins.models import read_model
-from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.rules.records import version_name
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.models import read_model
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.rules.records import version_name
+from twinledger.core.twins.rules.well_formed import read_definition
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import consortium, rules, short_names
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.filtering import model_scope
+from twinledger.mirror.reading.series.past_values import keys_holding
+from twinledger.mirror.reading.sql import bindings, rights
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.trials.answers import RuleCheck, RuleProblem, TypedPart
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import RuleDefinition
 

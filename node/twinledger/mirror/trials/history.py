@@ -4,7 +4,7 @@ import time
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.episodes import readings
 from twinledger.mirror.episodes.pieces import END_US, Episode, Piece, State, episodes_of
 from twinledger.mirror.episodes.readings import Request

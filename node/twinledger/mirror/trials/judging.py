@@ -9,7 +9,11 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.twins.rules.definitions import RuleKind
+from twinledger.core.twins.rules.evaluating import MAX_STEPS, MISSING
+from twinledger.core.twins.rules.moments import at_rest
+from twinledger.core.twins.rules.watching import due_us
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
 from twinledger.mirror.episodes.scanner import DOUBT, Unreadable
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
@@ -26,10 +30,6 @@ from twinledger.mirror.trials.steps import (
 )
 from twinledger.mirror.trials.turns import Act, Case, Turn
 from twinledger.mirror.triggers.deadlines import next_change_us
-from twinledger.twins.rules.definitions import RuleKind
-from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING
-from twinledger.twins.rules.moments import at_rest
-from twinledger.twins.rules.watching import due_us
 
 _TURN_WORK: Final = 8
 _TOO_COSTLY: Final = f"may take {MAX_STEPS:,} steps"

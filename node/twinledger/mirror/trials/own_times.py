@@ -10,7 +10,8 @@ from itertools import groupby
 from operator import attrgetter, itemgetter
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.twins.rules.evaluating import MISSING
 from twinledger.mirror.episodes import readings
 from twinledger.mirror.episodes.pieces import END_US
 from twinledger.mirror.episodes.readings import Lookup, Request
@@ -32,7 +33,6 @@ from twinledger.mirror.trials.steps import (
     Write,
     is_own,
 )
-from twinledger.twins.rules.evaluating import MISSING
 
 _VERSIONS_AT_ONCE: Final = 900
 _DELAY_US: Final = HOUR_US

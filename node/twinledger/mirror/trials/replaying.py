@@ -7,10 +7,18 @@ from typing import Any, Final
 
 from sqlalchemy import Select, func, select
 
-from twinledger.consortium.members import load_consortium
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.proofs.wording.phrases import moment
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.rules.deciding import acting_identity
+from twinledger.core.twins.rules.definitions import FAMILY, Definition, RuleKind
+from twinledger.core.twins.rules.expressions import RELATED, own_paths, path_in_twin, related_path
+from twinledger.core.twins.rules.printing import print_rule
+from twinledger.core.twins.rules.records import split_version_name
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.database import schema
 from twinledger.mirror.episodes import terms
@@ -37,14 +45,6 @@ from twinledger.mirror.trials.judging import EpisodeJudge, Judge
 from twinledger.mirror.trials.report import Report, sentence
 from twinledger.mirror.trials.steps import Course
 from twinledger.mirror.trials.turns import EACH_ID, Act, Case
-from twinledger.proofs.wording.phrases import moment
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.rules.deciding import acting_identity
-from twinledger.twins.rules.definitions import FAMILY, Definition, RuleKind
-from twinledger.twins.rules.expressions import RELATED, own_paths, path_in_twin, related_path
-from twinledger.twins.rules.printing import print_rule
-from twinledger.twins.rules.records import split_version_name
-from twinledger.twins.rules.well_formed import read_definition
 
 WORK_MAX: Final = 4_000_000
 """The work of a replay. A step of an expression is 1. The episodes get two thirds on top."""

@@ -7,17 +7,17 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final
 
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording.catalogue import describe
+from twinledger.core.proofs.wording.phrases import moment, plural
+from twinledger.core.twins.rules import old_data
+from twinledger.core.twins.rules.definitions import ActionKind, RuleKind, Second
 from twinledger.mirror.episodes.conditions import Condition, is_sampled
 from twinledger.mirror.episodes.pieces import END_US, Episode, State
 from twinledger.mirror.episodes.sources import PRUNED
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.answers import Trial, TrialEpisode, TrialOutcome, UncheckedStretch
-from twinledger.proofs.wording.catalogue import describe
-from twinledger.proofs.wording.phrases import moment, plural
-from twinledger.twins.rules import old_data
-from twinledger.twins.rules.definitions import ActionKind, RuleKind, Second
 from twinledger.v1.operation_pb2 import Operation
 
 _LIST_LENGTH_MAX: Final = 300

@@ -7,12 +7,12 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import select
 
+from twinledger.core.twins.numbers import double_if_equal
+from twinledger.core.twins.rules.evaluating import MISSING
+from twinledger.core.twins.rules.moments import NO_TIME
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.history import EFFECTIVE_TIME
-from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.rules.evaluating import MISSING
-from twinledger.twins.rules.moments import NO_TIME
 
 MODEL: Final = "model"
 """The column that has a value once the twin exists."""

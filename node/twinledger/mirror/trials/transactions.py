@@ -10,8 +10,10 @@ from typing import Any, Final
 
 from sqlalchemy import FromClause, Row, Select, func, select
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.names import TwinId, is_rule_version
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.names import TwinId, is_rule_version
+from twinledger.core.twins.rules.deciding import CAUSES
+from twinledger.core.twins.rules.evaluating import MISSING
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.corrected_samples import as_recorded
 from twinledger.mirror.database.values import sample_of
@@ -41,8 +43,6 @@ from twinledger.mirror.trials.steps import (
     Write,
     is_own_sample,
 )
-from twinledger.twins.rules.deciding import CAUSES
-from twinledger.twins.rules.evaluating import MISSING
 
 _CHANGES: Final = schema.changes.c
 _CORRECTIONS: Final = schema.corrections.c

@@ -9,12 +9,25 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind
-from twinledger.ledger.state import decode_leaf
-from twinledger.ledger.values import from_wire, to_wire
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.receipt import UNKNOWN_DURATION, EventKind
+from twinledger.core.ledger.state import decode_leaf
+from twinledger.core.ledger.values import from_wire, to_wire
+from twinledger.core.twins.change import Detail
+from twinledger.core.twins.numbers import double_if_equal
+from twinledger.core.twins.operations.exposure import path_of
+from twinledger.core.twins.operations.registry import read_operation
+from twinledger.core.twins.rules import deciding, old_data, planning
+from twinledger.core.twins.rules.deciding import Read
+from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.core.twins.rules.expressions import HAD
+from twinledger.core.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
+from twinledger.core.twins.rules.progress import Watch
+from twinledger.core.twins.rules.requiring import violation_us
+from twinledger.core.twins.rules.watching import Watcher
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.episodes.scanner import DOUBT, Unreadable, value_in
 from twinledger.mirror.reading.series.past_values import UNKNOWN, holder_of, times_of_change
@@ -23,19 +36,6 @@ from twinledger.mirror.trials.answers import OutcomeKind
 from twinledger.mirror.trials.history import Work
 from twinledger.mirror.trials.report import Counts
 from twinledger.mirror.trials.steps import MODEL, Role, Step, Values, Write, is_own_sample
-from twinledger.twins.change import Detail
-from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.operations.exposure import path_of
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.rules import deciding, old_data, planning
-from twinledger.twins.rules.deciding import Read
-from twinledger.twins.rules.definitions import Second
-from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import HAD
-from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
-from twinledger.twins.rules.progress import Watch
-from twinledger.twins.rules.requiring import violation_us
-from twinledger.twins.rules.watching import Watcher
 from twinledger.v1.operation_pb2 import Operation
 
 EACH_ID: Final = "TWIN"

@@ -9,12 +9,12 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Final
 
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.limits import HOUR_US, MINUTE_US
-from twinledger.twins.rules.deciding import Budget, Read
-from twinledger.twins.rules.evaluating import EvaluationError
-from twinledger.twins.rules.expressions import Node
-from twinledger.twins.rules.functions import FUNCTIONS
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.twins.rules.deciding import Budget, Read
+from twinledger.core.twins.rules.evaluating import EvaluationError
+from twinledger.core.twins.rules.expressions import Node
+from twinledger.core.twins.rules.functions import FUNCTIONS
 
 HORIZON_US: Final = HOUR_US
 _STEP_US: Final = MINUTE_US

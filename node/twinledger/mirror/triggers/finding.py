@@ -11,20 +11,20 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, case, select
 
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import load_consortium
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US, MINUTE_US, SECOND_US
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.members import load_consortium
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US, SECOND_US
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins import tallies
+from twinledger.core.twins.fleets import fleet_key
+from twinledger.core.twins.rules.old_data import SINCE_PROTOCOL
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database, planning_once
 from twinledger.mirror.triggers.fair_queue import FairQueue, Lane
 from twinledger.mirror.triggers.outlook import Outlooks, find_definition, may_report, needs_triggers
 from twinledger.mirror.triggers.schedule import BATCH_MAX, ENTRIES_MAX, INTERVAL_US, Entry, Schedule
 from twinledger.mirror.triggers.state import RuleState
-from twinledger.twins import tallies
-from twinledger.twins.fleets import fleet_key
-from twinledger.twins.rules.old_data import SINCE_PROTOCOL
 
 SWEEP_US: Final = HOUR_US
 _CROWDED_SWEEP_US: Final = MINUTE_US

@@ -4,34 +4,34 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.operations.context import Context
-from twinledger.execution.faults import OwnState
-from twinledger.execution.results import JudgedState
-from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, decode_version
-from twinledger.execution.rules.inputs import Inputs
-from twinledger.execution.rules.turn import Bound, Turn
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import Overlay, StateView
-from twinledger.ledger.transaction import TransactionId
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.operations.context import Context
+from twinledger.core.execution.faults import OwnState
+from twinledger.core.execution.results import JudgedState
+from twinledger.core.execution.rules.book import ActiveRule, Changed, RuleBook, decode_version
+from twinledger.core.execution.rules.inputs import Inputs
+from twinledger.core.execution.rules.turn import Bound, Turn
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.state import Overlay, StateView
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins import tallies
+from twinledger.core.twins.fleets import charged_access
+from twinledger.core.twins.private.contracts import agreed_series
+from twinledger.core.twins.private.notices import unreported
+from twinledger.core.twins.reading import find_twin
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.rules import records
+from twinledger.core.twins.rules.binding import binding_rules
+from twinledger.core.twins.rules.deciding import Budget, Read, transaction_budget
+from twinledger.core.twins.rules.definitions import Definition, Second
+from twinledger.core.twins.rules.expressions import Node
+from twinledger.core.twins.rules.moments import at_rest
+from twinledger.core.twins.rules.progress import FanOut, find_fan_out
+from twinledger.core.twins.rules.watching import due_us
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.mirror.triggers.deadlines import next_change_us
-from twinledger.twins import tallies
-from twinledger.twins.fleets import charged_access
-from twinledger.twins.private.contracts import agreed_series
-from twinledger.twins.private.notices import unreported
-from twinledger.twins.reading import find_twin
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules import records
-from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.rules.deciding import Budget, Read, transaction_budget
-from twinledger.twins.rules.definitions import Definition, Second
-from twinledger.twins.rules.expressions import Node
-from twinledger.twins.rules.moments import at_rest
-from twinledger.twins.rules.progress import FanOut, find_fan_out
-from twinledger.twins.rules.watching import due_us
-from twinledger.twins.series.totals import CALENDAR_END_US
 
 _NO_TRANSACTION: Final = TransactionId(bytes(32))
 _NO_SALT: Final = bytes(16)

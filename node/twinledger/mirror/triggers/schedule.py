@@ -16,11 +16,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.twins.rules.progress import FanOut
 from twinledger.mirror.triggers.fair_queue import FairQueue, Lane
 from twinledger.mirror.triggers.outlook import Outlook
-from twinledger.twins.rules.progress import FanOut
 
 ENTRIES_MAX: Final = 500_000
 """Beyond it, only an owner with less than an equal share gets more, so there are at most twice as

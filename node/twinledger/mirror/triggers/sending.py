@@ -9,18 +9,18 @@ from contextlib import suppress
 from typing import Final, NoReturn
 
 from twinledger.client import Rejected
-from twinledger.client.internal.connection import end_if_cancelled
 from twinledger.client.internal.writing import sender_of
 from twinledger.client.operations import trigger_rule
-from twinledger.files import platform
-from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.errors import Code, LedgerError, as_ledger_error
+from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.ledger.names import member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.progress import Phase, TriggerReport
 from twinledger.mirror.triggers.finding import Finder
 from twinledger.mirror.triggers.schedule import Entry
+from twinledger.system.files import platform
+from twinledger.system.rpc import end_if_cancelled
 
 _REST_FACTOR: Final = 2
 """After each step it rests so many times as long, so it takes at most a third of a processor."""

@@ -5,11 +5,11 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.transaction import TransactionId
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins.custody import CUSTODY_TALLY
+from twinledger.core.twins.fleets import FLEETS
+from twinledger.core.twins.private import bindings
 from twinledger.mirror.database.bulk import first_row
-from twinledger.twins.custody import CUSTODY_TALLY
-from twinledger.twins.fleets import FLEETS
-from twinledger.twins.private import bindings
 
 _RECORDS_CACHED: Final = 256
 _GET: Final = "SELECT value FROM records WHERE key = ?"

@@ -12,12 +12,12 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any, Final
 
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.ledger.escapes import segment_name
-from twinledger.ledger.json_form import value_to_json
+from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.core.ledger.escapes import segment_name
+from twinledger.core.ledger.json_form import value_to_json
+from twinledger.core.twins.models.describing import Part, plain_label
+from twinledger.core.twins.models.standard import STANDARD
 from twinledger.portal.aas.identifiers import Json, external_reference, unique_id_short
-from twinledger.twins.models.describing import Part, plain_label
-from twinledger.twins.models.standard import STANDARD
 
 COLLECTION: Final = "SubmodelElementCollection"
 LIST: Final = "SubmodelElementList"

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.portal.aas.elements import ANNOTATED, COLLECTION, LIST, Element
 from twinledger.portal.aas.identifiers import ID_SHORT, Json, Key, model_reference
 

@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass
 from typing import Any, Final, Literal
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.untrusted import excerpt
 
 Json = dict[str, Any]
 Key = tuple[str, str]

@@ -6,8 +6,8 @@ from functools import cache, partial
 from itertools import islice
 from typing import Any, Final
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_twin_id, twin_name
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_twin_id, twin_name
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import ListedTwin, TwinDetail
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter

@@ -13,9 +13,9 @@ from typing import Any, Final
 
 from fastapi import APIRouter, Request, Response
 
-from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger import json_form
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log
 from twinledger.portal.aas import repository

@@ -13,9 +13,11 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import select
 
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import twin_name
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import twin_name
+from twinledger.core.twins.models.describing import Part, part_at
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import ListedTwin, TwinDetail
 from twinledger.mirror.reading.models import models_of
@@ -29,8 +31,6 @@ from twinledger.portal.aas.identifiers import (
     id_short,
     model_reference,
 )
-from twinledger.twins.models.describing import Part, part_at
-from twinledger.twins.records import Origin
 
 ELEMENTS_MAX: Final = 20_000
 """The most elements in one submodel."""

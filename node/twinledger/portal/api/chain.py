@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Response
 
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.mirror.following.progress import Phase
 from twinledger.mirror.proofs import proving
 from twinledger.mirror.reading import chain, overview

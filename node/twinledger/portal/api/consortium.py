@@ -10,12 +10,14 @@ from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Path, Query, Response
 
-from twinledger.consortium.governance.proposals import proposal_key
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
-from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.escapes import escape_twin_id
+from twinledger.core.consortium.governance.proposals import proposal_key
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.consortium.members import CONSORTIUM_KEY, Consortium
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.twins.models import ModelRecord, model_key
+from twinledger.core.twins.models.naming import may_be_short_name
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.approvals.answers import ApprovalDetail, ApprovalSummary
 from twinledger.mirror.proofs import proving
@@ -27,8 +29,6 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.api.dependencies import After, Asker, Limit, escaping
 from twinledger.portal.api.responses import ProofOptions, describe, json_answer, page_answer
 from twinledger.portal.signing.conditions import Inspection, inspect
-from twinledger.twins.models import ModelRecord, model_key
-from twinledger.twins.models.naming import may_be_short_name
 
 router: Final = APIRouter(tags=["Consortium"])
 

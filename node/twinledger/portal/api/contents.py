@@ -18,10 +18,10 @@ from starlette.responses import StreamingResponse
 from starlette.types import Receive, Scope, Send
 
 from twinledger.client import HolderStatus
-from twinledger.ledger.content.header import CHUNK_BYTES
-from twinledger.ledger.content.reference import FILE, content_path
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path
+from twinledger.core.ledger.content.header import CHUNK_BYTES
+from twinledger.core.ledger.content.reference import FILE, content_path
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path
 from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.portal.api.dependencies import Asker, TwinId, escaping

@@ -11,11 +11,11 @@ from fastapi import Depends, Path, Query, Request
 from fastapi.dependencies.models import Dependant
 from starlette.requests import ClientDisconnect
 
-from twinledger.inputs.times import block_time
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_twin_id
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.times import block_time
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.past import jobs
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.filtering import filters

@@ -7,16 +7,16 @@ from typing import Any, Final
 from fastapi.openapi.utils import get_openapi
 from starlette.routing import BaseRoute
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.read_token import MIRROR_METHOD
-from twinledger.ledger.transaction import TransactionId
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.read_token import MIRROR_METHOD
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.reading.answers import Bucket, Chart, ListedTwin, Sample, Value
 from twinledger.portal.api.responses import JSON
 from twinledger.portal.api.schemas import DEFINITIONS, schema_of
 from twinledger.portal.web.errors import ErrorBody, body_of
-from twinledger.twins.records import Origin
 
 _INTRODUCTION: Final = """\
 One member's copy of a ledger of digital twins. Every answer comes from certified blocks, and has

@@ -23,10 +23,11 @@ from fastapi import APIRouter, Header, Query, Response
 from starlette.responses import StreamingResponse
 
 from twinledger.client import Cursor, TwinUpdate
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_prefix, watched_id
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_prefix, watched_id
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.queries.updates import WHOLE_BLOCK
 from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.answers import sparse_json
 from twinledger.mirror.reading.series import live
@@ -36,7 +37,6 @@ from twinledger.portal.api.exporting import InTurn
 from twinledger.portal.api.responses import json_text, warnings_header
 from twinledger.portal.api.schemas import schema_of
 from twinledger.portal.web.errors import body_of
-from twinledger.queries.updates import WHOLE_BLOCK
 
 router: Final = APIRouter(tags=["Live"])
 

@@ -15,7 +15,7 @@ from fastapi import Depends, Query, Response
 from starlette.responses import StreamingResponse
 from starlette.types import Receive, Scope, Send
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.paging import PAGE_MAX

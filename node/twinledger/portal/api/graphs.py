@@ -4,7 +4,7 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Query, Response
 
-from twinledger.ledger.escapes import escape_relationship, escape_twin_id
+from twinledger.core.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.mirror.graphs import formats, queries
 from twinledger.mirror.graphs.answers import (
     NAMES_MAX,

@@ -10,7 +10,7 @@ from typing import Annotated, Any, Final, Literal
 from fastapi import Depends, Query, Request, Response
 
 from twinledger.client import Proof
-from twinledger.ledger.json_form import to_json
+from twinledger.core.ledger.json_form import to_json
 from twinledger.mirror.reading.answers import Page
 from twinledger.portal.api.schemas import Schema, schema_of
 from twinledger.portal.api.tables import Csv, Parquet

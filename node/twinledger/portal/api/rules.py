@@ -5,8 +5,8 @@ from typing import Annotated, Final
 
 from fastapi import APIRouter, Depends, Path, Query, Request, Response
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror import bindings
 from twinledger.mirror.alarms import coverage, exposure
 from twinledger.mirror.alarms import queries as alarms

@@ -25,19 +25,19 @@ from twinledger.client import (
     TwinUpdate,
 )
 from twinledger.compiled.declarations import as_declared
-from twinledger.consortium.members import Member
-from twinledger.consortium.nodes import Node, NodeCertificate
-from twinledger.ledger import json_form
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import LedgerError, invariant
-from twinledger.ledger.wire import is_repeated
+from twinledger.core.consortium.members import Member
+from twinledger.core.consortium.nodes import Node, NodeCertificate
+from twinledger.core.ledger import json_form
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import LedgerError, invariant
+from twinledger.core.ledger.wire import is_repeated
+from twinledger.core.proofs.series.gaps import Gap
+from twinledger.core.twins.access_rules import Subject
+from twinledger.core.twins.series.range_totals import Totals
 from twinledger.mirror.reading.answers import PRIVATE_FIELDS, Link, ListedTwin, Page, TwinDetail
 from twinledger.mirror.reading.chain import Transaction
 from twinledger.mirror.reading.consortium import ProposalDetail
 from twinledger.portal.web.errors import ErrorBody
-from twinledger.proofs.series.gaps import Gap
-from twinledger.twins.access_rules import Subject
-from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, value_pb2
 
 Schema: TypeAlias = dict[str, Any]

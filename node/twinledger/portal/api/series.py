@@ -10,14 +10,17 @@ from typing import Annotated, Final, Literal, NamedTuple
 from fastapi import APIRouter, Depends, Path, Query, Response
 
 from twinledger.client import Proof
-from twinledger.inputs.durations import FROM_NOW
-from twinledger.inputs.steps import Steps, check_hours, hour_bound
-from twinledger.inputs.times import iso_time, wall_time
-from twinledger.inputs.zones import local_text, offset_us, zone_named
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.durations import FROM_NOW
+from twinledger.core.inputs.steps import Steps, check_hours, hour_bound
+from twinledger.core.inputs.times import iso_time, wall_time
+from twinledger.core.inputs.zones import local_text, offset_us, zone_named
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id, twin_name
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.checking.totals import totals_in
+from twinledger.core.proofs.series.gaps import refuse_figures
+from twinledger.core.twins.series.range_totals import check_range, combined
 from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filtering import filters
@@ -61,9 +64,6 @@ from twinledger.portal.api.dependencies import (
 from twinledger.portal.api.exporting import Format, ListOptions, whole_answer
 from twinledger.portal.api.responses import ProofOptions, describe
 from twinledger.portal.api.tables import OWN_NAME, Column, Kind, fields, time_columns
-from twinledger.proofs.checking.totals import totals_in
-from twinledger.proofs.series.gaps import refuse_figures
-from twinledger.twins.series.range_totals import check_range, combined
 
 router: Final = APIRouter(tags=["Series"])
 

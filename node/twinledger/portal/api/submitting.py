@@ -32,13 +32,16 @@ from twinledger.client.internal.writing import (
     labels_of,
     writer_of,
 )
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.inputs.findings import Finding, FindingRecord, Weight, reported
-from twinledger.ledger import json_form
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import RANGES
-from twinledger.ledger.transaction import assemble, transaction_id
-from twinledger.ledger.wire import read_message
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.inputs.findings import Finding, FindingRecord, Weight, reported
+from twinledger.core.ledger import json_form
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import RANGES
+from twinledger.core.ledger.transaction import assemble, transaction_id
+from twinledger.core.ledger.wire import read_message
+from twinledger.core.proofs import signed_transactions
+from twinledger.core.twins.access import READ_ALL
+from twinledger.core.twins.visibility import sees_detail
 from twinledger.mirror.reading import short_names
 from twinledger.mirror.reading.mirror import node_calls_per_second
 from twinledger.mirror.reading.view import View
@@ -49,9 +52,6 @@ from twinledger.portal.api.responses import BYTES, JSON, describe, json_answer
 from twinledger.portal.api.schemas import schema_of
 from twinledger.portal.signing.conditions import check_posted, read_seen
 from twinledger.portal.web.errors import ErrorBody, body_of, status_of
-from twinledger.proofs import signed_transactions
-from twinledger.twins.access import READ_ALL
-from twinledger.twins.visibility import sees_detail
 from twinledger.v1 import transaction_pb2
 
 router: Final = APIRouter(tags=["Chain"])

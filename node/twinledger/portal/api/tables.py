@@ -11,10 +11,10 @@ from functools import partial
 from operator import attrgetter
 from typing import IO, Any, Final, cast
 
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import twin_name
-from twinledger.ledger.json_form import value_to_json
+from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import twin_name
+from twinledger.core.ledger.json_form import value_to_json
 
 _FORMULA_STARTS: Final = tuple("=+-@\uff1d\uff0b\uff0d\uff20")
 """A spreadsheet runs a cell that begins so, even in quotes. The last four are full-width forms."""

@@ -9,8 +9,9 @@ from typing import Annotated, Any, Final, Literal
 from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.client import Proof
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.json_form import to_json, value_to_json
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.json_form import to_json, value_to_json
+from twinledger.core.twins.content.records import Content
 from twinledger.mirror.cases.assembling import make_case
 from twinledger.mirror.cases.request import (
     KILOBYTES,
@@ -69,7 +70,6 @@ from twinledger.portal.api.responses import (
 )
 from twinledger.portal.api.tables import OWN_NAME, Column, Kind, fields, time_columns
 from twinledger.portal.signing.actions.merging import document_of
-from twinledger.twins.content.records import Content
 
 router: Final = APIRouter(tags=["Twins"])
 

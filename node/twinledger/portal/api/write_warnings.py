@@ -18,8 +18,9 @@ from twinledger.client.internal.writing import (
     stated_times,
     time_warning,
 )
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.queries.twin_rules import bindings, moves_of
 from twinledger.mirror.reading import details, rules
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.sql.lookups import Rows
@@ -28,7 +29,6 @@ from twinledger.mirror.reading.sql.old_samples import (
     Need,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.queries.twin_rules import bindings, moves_of
 
 _PARTS_MAX: Final = 32
 """How many properties and series of a transaction are compared, and how many twins."""

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from nicegui import ui
 from nicegui.events import GenericEventArguments
 
-from twinledger.ledger.canonical import Timestamp
+from twinledger.core.ledger.canonical import Timestamp
 from twinledger.portal.explorer import viewer_zone
 
 DATA_COLOUR: Final = "#2b6a94"

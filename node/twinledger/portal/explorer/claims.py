@@ -10,8 +10,12 @@ from functools import partial
 from typing import Concatenate, NamedTuple
 
 from twinledger.client import Proof
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.proofs.wording import units
+from twinledger.core.proofs.wording.catalogue import say
+from twinledger.core.proofs.wording.phrases import listing, noun
+from twinledger.core.twins.commands import Command
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.proofs import proving, response_verification
@@ -24,10 +28,6 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import words
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
-from twinledger.proofs.wording import units
-from twinledger.proofs.wording.catalogue import say
-from twinledger.proofs.wording.phrases import listing, noun
-from twinledger.twins.commands import Command
 
 
 class Checked(NamedTuple):

@@ -3,6 +3,9 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from twinledger.core.proofs.wording.phrases import capital
+from twinledger.core.twins.rules.expressions import Node
+from twinledger.core.twins.rules.records import split_version_name
 from twinledger.mirror.alarms import conditions
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
@@ -14,9 +17,6 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.proofs.wording.phrases import capital
-from twinledger.twins.rules.expressions import Node
-from twinledger.twins.rules.records import split_version_name
 
 _CALM: Final = {
     Calm.RETIRED: ("Retired", "It takes no more changes."),

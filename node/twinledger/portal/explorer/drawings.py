@@ -5,9 +5,10 @@ from itertools import pairwise
 from statistics import median
 from typing import Final
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.limits import SECOND_US
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.alarms import sentences
 from twinledger.mirror.alarms.answers import Spell
 from twinledger.mirror.alarms.backdrops import Backdrop, Limit
@@ -16,7 +17,6 @@ from twinledger.mirror.reading.series.plots import Plot, Reading, Replaced
 from twinledger.portal.explorer import words
 from twinledger.portal.explorer.charts import Drawing, Extent, LimitStep, OldValue, Span
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.proofs.wording.phrases import plural
 
 _GAP: Final = 5
 """A pause of so many usual intervals is a gap in a series."""

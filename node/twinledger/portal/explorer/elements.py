@@ -12,15 +12,15 @@ from urllib.parse import quote, urlencode
 
 from nicegui.element import Element
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.escapes import with_own_names
-from twinledger.ledger.names import is_rule_version
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.escapes import with_own_names
+from twinledger.core.ledger.names import is_rule_version
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import without_escapes
+from twinledger.core.twins.models.naming import explicit_name
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.portal.explorer.words import authors as authors_in_words
 from twinledger.portal.web.public_url import prefixed
-from twinledger.proofs.wording.phrases import without_escapes
-from twinledger.twins.models.naming import explicit_name
-from twinledger.twins.models.records import CHECKED_PREFIX
 
 _UNBROKEN: Final = "\N{NO-BREAK SPACE}"
 _ADDRESSES: Final = ("href", "src", "action", "formaction")

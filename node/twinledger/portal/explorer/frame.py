@@ -11,8 +11,9 @@ from typing import Final, NamedTuple
 from fastapi import Request
 from nicegui import ui
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import with_own_names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import with_own_names
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.following.progress import Progress
 from twinledger.portal.explorer import elements, viewer_zone, words
 from twinledger.portal.explorer.acting import waiting
@@ -20,7 +21,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web.errors import status_of
 from twinledger.portal.web.principals import can_sign, choices_of, login_of, principal_of
-from twinledger.proofs.wording.phrases import plural
 
 STYLES: Final = "".join(
     each.read_text(encoding="utf-8") for each in sorted(Path(__file__).parent.glob("*.css"))

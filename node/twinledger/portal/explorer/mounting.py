@@ -7,7 +7,7 @@ from nicegui import core, run, ui
 from starlette.routing import Match, Mount
 from starlette.types import Scope
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import frame
 from twinledger.portal.explorer.editing import creating, importing
 from twinledger.portal.explorer.frame import Page

@@ -1,7 +1,7 @@
 """The parameters `from` and `to` of a page, and their fields, in the viewer's time zone."""
 
-from twinledger.inputs.zones import zone_named
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.inputs.zones import zone_named
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.elements import Tag

@@ -5,7 +5,7 @@ from typing import Final
 
 from nicegui.events import GenericEventArguments
 
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit

@@ -8,8 +8,10 @@ from typing import Final, NamedTuple
 from sqlalchemy import select
 
 from twinledger.client import TwinUpdate
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.twins.operations.registry import read_operation
+from twinledger.core.twins.operations.telemetry import Record
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import details, history
 from twinledger.mirror.reading.answers import SERIES_PREFIX, HistoryEntry
@@ -19,8 +21,6 @@ from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import vocabulary
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.operations.telemetry import Record
 
 _SERIES_EXAMINED: Final = 16
 """The series of one update whose order is looked up; a row names fewer."""

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from functools import partial
 
 from twinledger.client import Proof
-from twinledger.files import html_verifier
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import without_escapes
 from twinledger.mirror.past import jobs
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.claims import Checked, Claim
@@ -14,7 +14,7 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web import verifier_page
 from twinledger.portal.web.headers import file_name
-from twinledger.proofs.wording.phrases import without_escapes
+from twinledger.system.files import html_verifier
 
 
 def button(visit: Visit, claim: Claim, label: str = "", classes: str = "button") -> Tag:

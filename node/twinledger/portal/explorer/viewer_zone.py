@@ -12,8 +12,8 @@ from fastapi import Request
 from nicegui import ui
 from nicegui.storage import request_contextvar
 
-from twinledger.inputs.zones import zone_names
-from twinledger.ledger.canonical import Timestamp
+from twinledger.core.inputs.zones import zone_names
+from twinledger.core.ledger.canonical import Timestamp
 
 _COOKIE: Final = "twinledger-zone"
 _UTC: Final = ZoneInfo("UTC")

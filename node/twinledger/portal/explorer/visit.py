@@ -14,12 +14,13 @@ from fastapi import Request
 from nicegui import ui
 
 from twinledger.client import NodeStatus
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import STAFF
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.roles import STAFF
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.private.collections import find_collection, first_kept_day
 from twinledger.mirror.alarms import coverage
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.sql import bindings
@@ -29,7 +30,6 @@ from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.web.principals import identity_of, mirror_of, principal_of
 from twinledger.portal.web.public_url import prefixed
-from twinledger.twins.private.collections import find_collection, first_kept_day
 
 _TICK_S: Final = 2.0
 _REST: Final = 10

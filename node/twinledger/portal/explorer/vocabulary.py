@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.client.internal.writing import from_message
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.twins.models.describing import Part, plain_label, unit_at
 from twinledger.mirror.graphs.coordinates import on_globe
 from twinledger.mirror.reading.models import models_of, path_label, schema_at
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import atlas, words
-from twinledger.twins.models.describing import Part, plain_label, unit_at
 from twinledger.v1.model_pb2 import ComplexSchema
 
 _SECTIONS: Final = ("reported", "desired", "telemetry")

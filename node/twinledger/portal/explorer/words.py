@@ -10,17 +10,17 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.ledger.escapes import path_name, relationship_name
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
-from twinledger.ledger.names import is_rule_version
-from twinledger.ledger.untrusted import printable, shortened
+from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.core.ledger.escapes import path_name, relationship_name
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.core.ledger.names import is_rule_version
+from twinledger.core.ledger.untrusted import printable, shortened
+from twinledger.core.proofs.wording import phrases, units
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.models.family import short_name
 from twinledger.mirror.graphs.coordinates import on_globe
 from twinledger.mirror.graphs.layout import Point
 from twinledger.portal.explorer import atlas, viewer_zone
-from twinledger.proofs.wording import phrases, units
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.family import short_name
 
 _SPANS: Final = (("year", 365 * DAY_US), ("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
 _PLAIN_NUMBERS: Final = (1e-4, 1e15)

@@ -6,8 +6,6 @@ from prometheus_client.core import CounterMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from twinledger.client import Growth
-from twinledger.metrics.gauges import gauge, labelled
-from twinledger.metrics.node_gauges import growth_gauges, node_gauges
 from twinledger.mirror.following.progress import (
     EpisodesReport,
     OutputReport,
@@ -18,6 +16,8 @@ from twinledger.mirror.following.progress import (
     TriggerReport,
 )
 from twinledger.mirror.lake.report import LakeReport
+from twinledger.system.metrics.gauges import gauge, labelled
+from twinledger.system.metrics.node_gauges import growth_gauges, node_gauges
 
 
 class ProgressCollector(Collector):

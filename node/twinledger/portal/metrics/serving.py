@@ -15,9 +15,9 @@ from prometheus_client import (
 from prometheus_client.exposition import choose_encoder
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.roles import LEDGER_READERS, STAFF
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.roles import LEDGER_READERS, STAFF
 from twinledger.mirror.following.progress import OutputReport, TriggerReport
 from twinledger.mirror.proofs.comparing import DIFFERENCES
 from twinledger.mirror.reading.mirror import Mirror

@@ -13,10 +13,10 @@ from ipaddress import ip_address
 from typing import Final
 from urllib.parse import urlsplit
 
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.portal.web.public_url import PublicUrl, is_loopback_name
 
 PREFIX: Final = "/p/"

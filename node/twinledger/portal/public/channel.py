@@ -16,7 +16,7 @@ import asyncio
 import json
 from typing import Any, Final
 
-from twinledger.proofs.bundle import MAX_BYTES
+from twinledger.core.proofs.bundle import MAX_BYTES
 
 LINE_BYTES_MAX: Final = 2 * MAX_BYTES + 100
 

@@ -10,10 +10,13 @@ from typing import Any, Final
 
 from sqlalchemy import ColumnElement, Select, Table, func, select
 
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_relationship, path_name
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path, escape_relationship, path_name
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.models.family import abbreviated_by, short_name
+from twinledger.core.twins.models.records import load_model
+from twinledger.core.twins.records import TwinRecord
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.sql.bindings import is_private, keys_by_twin
@@ -32,9 +35,6 @@ from twinledger.portal.public.settings import (
     Publication,
     PublicSettings,
 )
-from twinledger.twins.models.family import abbreviated_by, short_name
-from twinledger.twins.models.records import load_model
-from twinledger.twins.records import TwinRecord
 
 _REPORTED, _SERIES = VALUE_PREFIXES
 _RELATIONSHIP: Final = "relationship/"

@@ -18,11 +18,23 @@ from typing import Final
 
 from sqlalchemy import ColumnElement, select
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.json_form import value_to_json
-from twinledger.ledger.names import TwinId, is_rule_version
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.json_form import value_to_json
+from twinledger.core.ledger.names import TwinId, is_rule_version
+from twinledger.core.twins import state_kinds
+from twinledger.core.twins.models.describing import Part
+from twinledger.core.twins.reading import find_twin
+from twinledger.core.twins.records import (
+    Origin,
+    Property,
+    Series,
+    TwinRecord,
+    relationship_properties,
+)
+from twinledger.core.twins.rules.binding import binding_rules
+from twinledger.core.twins.tree import TwinLeaf
 from twinledger.mirror.alarms import marks
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.models import models_of
@@ -36,12 +48,6 @@ from twinledger.portal.public.settings import (
     PublicSettings,
     Selection,
 )
-from twinledger.twins import state_kinds
-from twinledger.twins.models.describing import Part
-from twinledger.twins.reading import find_twin
-from twinledger.twins.records import Origin, Property, Series, TwinRecord, relationship_properties
-from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.tree import TwinLeaf
 from twinledger.v1.model_pb2 import Model
 
 RECORD_BYTES_MAX: Final = 2_500

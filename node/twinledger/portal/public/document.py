@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from twinledger.ledger.escapes import name_entry
-from twinledger.ledger.json_form import to_json, value_to_json
+from twinledger.core.ledger.escapes import name_entry
+from twinledger.core.ledger.json_form import to_json, value_to_json
 from twinledger.portal.public.content import Blank, PublicValue, Status
 from twinledger.portal.public.editions import Edition
 from twinledger.portal.public.settings import PublicSettings

@@ -17,19 +17,19 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.limits import SECOND_US
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.claims import PartsClaim
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.tree import TwinLeaf
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public.content import Blank, PublicContent, public_content
 from twinledger.portal.public.settings import PublicSettings
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.claims import PartsClaim
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.tree import TwinLeaf
 
 EDITION_US: Final = SECOND_US
 TICKET_US: Final = 15 * 60 * SECOND_US

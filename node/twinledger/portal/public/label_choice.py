@@ -16,15 +16,15 @@ from typing import Final, Literal
 from pydantic import ValidationError
 from sqlalchemy import select
 
-from twinledger.consortium.identities import find_identity
-from twinledger.ledger.errors import Code
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.identities import find_identity
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins import state_kinds
+from twinledger.core.twins.records import Property
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public.settings import Selection
-from twinledger.twins import state_kinds
-from twinledger.twins.records import Property
 
 TWIN_PREFIX: Final = "label-choice."
 PATH: Final = "choice"

@@ -13,9 +13,11 @@ from importlib.resources import files
 from itertools import groupby
 from typing import Final
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
-from twinledger.ledger.names import TwinId, member_of
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.ledger.names import TwinId, member_of
+from twinledger.core.proofs.wording import phrases
+from twinledger.core.twins.records import Origin
 from twinledger.portal.public.content import Blank, PublicPart, PublicValue, Status
 from twinledger.portal.public.document import JSON_SUFFIX, proof_suffix
 from twinledger.portal.public.editions import Edition
@@ -28,8 +30,6 @@ from twinledger.portal.public.words import (
     legible_name,
 )
 from twinledger.portal.web import verifier_page
-from twinledger.proofs.wording import phrases
-from twinledger.twins.records import Origin
 
 SCRIPT_PATH: Final = "/verify.js"
 _ROOT: Final = "../.."

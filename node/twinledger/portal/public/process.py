@@ -13,8 +13,8 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import member_of
 from twinledger.mirror import children
 from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database

@@ -19,7 +19,7 @@ from starlette.responses import Response
 from starlette.routing import Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.public import addresses, document, page
 from twinledger.portal.public.content import Blank
 from twinledger.portal.public.editions import Edition, Editions

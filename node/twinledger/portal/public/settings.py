@@ -20,20 +20,20 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field, ValidationError, field_serializer, model_validator
 
-from twinledger.files import durable
-from twinledger.files.settings import Section, sentences
-from twinledger.files.text import plain_text
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import unique_keys
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import unique_keys
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.records import TwinRecord
 from twinledger.portal.public import addresses
 from twinledger.portal.web.operator_files import private_bytes
 from twinledger.portal.web.settings import Settings
-from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.records import TwinRecord
+from twinledger.system.files import durable
+from twinledger.system.files.settings import Section, sentences
+from twinledger.system.files.text import plain_text
+from twinledger.system.files.user_files import errors_naming
 
 FILE_NAME: Final = "public.json"
 """The name of the file, in the mirror's folder."""

@@ -11,15 +11,15 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from twinledger.client import proofs
-from twinledger.client.internal.connection import cancel_and_wait
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import SECOND_US
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import SECOND_US
 from twinledger.mirror import children
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading.mirror import Mirror, node_calls_per_second
 from twinledger.portal.public import settings
 from twinledger.portal.public.channel import LINE_BYTES_MAX, Channel
 from twinledger.portal.web.limits import TokenBucket
+from twinledger.system.rpc import cancel_and_wait
 
 PROOFS_PER_S: Final = 2
 PROOF_BURST: Final = 8

@@ -12,13 +12,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.escapes import relationship_name, segment_name, twin_name
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.escapes import relationship_name, segment_name, twin_name
+from twinledger.core.proofs.wording import phrases, units
+from twinledger.core.twins.models.describing import part_at
+from twinledger.core.twins.models.family import short_name
 from twinledger.mirror.reading.models import labels_at, schema_at
 from twinledger.portal.public.content import PublicTwin, PublicValue, Status
-from twinledger.proofs.wording import phrases, units
-from twinledger.twins.models.describing import part_at
-from twinledger.twins.models.family import short_name
 from twinledger.v1.model_pb2 import Labels
 
 NOTHING_PUBLISHED: Final = "Its owner has published no details here"

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.client import Ledger, connect
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal.signing.keys import Keys
 

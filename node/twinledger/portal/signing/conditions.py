@@ -13,11 +13,15 @@ from typing import Any, Final
 from twinledger.client import Ledger, Operation, TwinCondition
 from twinledger.client.internal.connection import redirected, warn
 from twinledger.client.internal.writing import Seen, check_seen, digest_of, sender_of
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, refuse, value_to_json
-from twinledger.ledger.names import TwinId, member_of
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json, refuse, value_to_json
+from twinledger.core.ledger.names import TwinId, member_of
+from twinledger.core.proofs.wording.phrases import moment
+from twinledger.core.queries.handing_over import CONTAINS, moves_in
+from twinledger.core.twins.access_rules import EVENTS
+from twinledger.core.twins.private.bindings import find_private_twin
 from twinledger.mirror.alarms import coverage, marks, offered_alarms
 from twinledger.mirror.alarms.answers import RaisedAlarm
 from twinledger.mirror.alarms.marks import Mark
@@ -27,10 +31,6 @@ from twinledger.mirror.approvals.answers import ApprovalDetail, Standing
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.portal.signing.outcomes import wait_for_block
-from twinledger.proofs.wording.phrases import moment
-from twinledger.queries.handing_over import CONTAINS, moves_in
-from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.private.bindings import find_private_twin
 
 _ASKING_S: Final = 6.0
 _CHECKING_S: Final = 15.0

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from twinledger.client import Operation, Simulation, WritePlan
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName
 from twinledger.portal.signing.actions import Action, has_segment
 
 

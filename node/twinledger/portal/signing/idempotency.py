@@ -19,9 +19,9 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client import SignedTransaction
 from twinledger.client.internal.writing import Ending
-from twinledger.files import durable
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files import durable
+from twinledger.system.files.user_files import errors_naming
 
 FILE_NAME: Final = "idempotency.sqlite"
 FORMAT: Final = 1

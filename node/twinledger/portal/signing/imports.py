@@ -16,10 +16,10 @@ from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from twinledger.bulk.importing.plan import Choices, ProgressCallback
+from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.client import ImportPlan, ImportResult, Ledger
-from twinledger.client.internal.writing import Choices, ProgressCallback
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal import access_log
 from twinledger.portal.signing.signer import Actor, Signer
 

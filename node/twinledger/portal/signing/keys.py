@@ -5,13 +5,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.credentials.external.reference import KeyReference
-from twinledger.credentials.identity import Identity
-from twinledger.credentials.key_files import KeyFile
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.roles import Role
+from twinledger.system.credentials.external.reference import KeyReference
+from twinledger.system.credentials.identity import Identity
+from twinledger.system.credentials.key_files import KeyFile
 
 DEFAULT_FOLDER: Final = "keys"
 """The name of the folder of keys, in the mirror's folder."""

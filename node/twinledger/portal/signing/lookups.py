@@ -18,14 +18,14 @@ from weakref import WeakValueDictionary
 
 from sqlalchemy import bindparam, select
 
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.reading import find_twin
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.reading import find_twin
 
 _Question: TypeAlias = tuple[str, Collection[str]]
 """A twin, and paths with their sections."""

@@ -10,17 +10,17 @@ from twinledger.client import Expired, Ledger, Operation, Rejected, TransactionR
 from twinledger.client.internal.connection import NoEffect
 from twinledger.client.internal.reading import approval_runs
 from twinledger.client.internal.writing import receipt_of, sender_of, settle
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.names import IdentityName, member_of
+from twinledger.core.twins.content.records import find_content
+from twinledger.core.twins.private.bindings import find_binding
+from twinledger.core.twins.private.collections import first_kept_day
+from twinledger.core.twins.private.keys import key_range
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log
 from twinledger.portal.signing.idempotency import Stored
-from twinledger.twins.content.records import find_content
-from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.private.keys import key_range
 from twinledger.v1 import transaction_pb2
 
 _BLOCK_S: Final = 10.0

@@ -32,9 +32,9 @@ from twinledger.client.internal.writing import (
     sender_of,
     with_sender,
 )
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal import access_log
 from twinledger.portal.signing.actions import Action, has_segment

@@ -8,13 +8,13 @@ from typing import Final
 
 from starlette.requests import HTTPConnection
 
-from twinledger.consortium.identities import IdentityRecord, find_identity
-from twinledger.ledger import names
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SIGNER, ReadToken
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.identities import IdentityRecord, find_identity
+from twinledger.core.ledger import names
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SIGNER, ReadToken
+from twinledger.core.ledger.roles import Role
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.reading.concurrency_limiter import account_of

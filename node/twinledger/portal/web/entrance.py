@@ -16,8 +16,8 @@ from urllib.parse import parse_qsl, quote, urlencode
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, PlainTextResponse, RedirectResponse, Response
 
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal import access_log
 from twinledger.portal.web import errors, verifier_page
 from twinledger.portal.web.admission import Admission, cookie_name

@@ -17,9 +17,9 @@ from starlette.requests import HTTPConnection
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Match
 
-from twinledger.ledger.catalogue import CATALOGUE, entry
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.core.ledger.catalogue import CATALOGUE, entry
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt, printable
 from twinledger.portal import access_log
 from twinledger.portal.web.origins import is_for_api
 from twinledger.portal.web.settings import AAS_PREFIX, API_PREFIX

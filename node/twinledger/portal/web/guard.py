@@ -15,9 +15,9 @@ from starlette.requests import ClientDisconnect, HTTPConnection, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal import access_log
 from twinledger.portal.signing.signer import Signer

@@ -8,9 +8,9 @@ import re
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
-from twinledger.ledger import names
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.names import TwinId
 
 _LENGTH_MAX: Final = 1_000
 _END: Final = re.compile(r"/p/([^/]+)/[A-Za-z2-7]{16}(?:\.json|\.proof)?/?\Z")

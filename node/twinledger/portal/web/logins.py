@@ -18,13 +18,13 @@ from typing import Final
 from nacl.exceptions import InvalidkeyError
 from nacl.pwhash import argon2id
 
-from twinledger.files import durable
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.portal.web.operator_files import CurrentFile, private_bytes
+from twinledger.system.files import durable
+from twinledger.system.files.user_files import errors_naming
 
 PASSWORD_LENGTH_MIN: Final = 12
 PASSWORD_LENGTH_MAX: Final = 256

@@ -8,10 +8,10 @@ import stat
 from collections.abc import Callable
 from pathlib import Path
 
-from twinledger.files.platform import is_mounted_secret
-from twinledger.files.text import plain_text
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files.platform import is_mounted_secret
+from twinledger.system.files.text import plain_text
+from twinledger.system.files.user_files import errors_naming
 
 logger = logging.getLogger("twinledger.mirror.web.operator_files")
 

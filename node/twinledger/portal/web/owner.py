@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlencode
 
-from twinledger.files import durable
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.web.logins import TOKEN_PREFIX
 from twinledger.portal.web.operator_files import secret_text
+from twinledger.system.files import durable
+from twinledger.system.files.user_files import errors_naming
 
 TOKEN_FILE: Final = "token"  # noqa: S105 - the file's name
 _TOKEN: Final = re.compile(f"{TOKEN_PREFIX}[0-9a-f]{{32}}")

@@ -13,7 +13,7 @@ from nicegui import Client, core
 from starlette.requests import HTTPConnection
 from starlette.types import Scope
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.web.principals import Principal, principal_in
 from twinledger.portal.web.public_url import prefix_of
 

@@ -15,7 +15,7 @@ import time
 from collections.abc import Hashable
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.web.limits import Clock, Recent, SingleFlight, TokenBucket
 from twinledger.portal.web.logins import CurrentLogins, Login
 

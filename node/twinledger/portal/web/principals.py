@@ -7,8 +7,8 @@ from typing import Final, Self
 from starlette.requests import HTTPConnection
 from starlette.types import Scope
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal import access_log
 from twinledger.portal.signing.signer import Actor, Signer

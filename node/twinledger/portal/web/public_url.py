@@ -15,8 +15,8 @@ from starlette.datastructures import URL
 from starlette.requests import HTTPConnection
 from starlette.types import Scope
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 
 _KEY: Final = "twinledger.public_url"
 _FORM: Final = re.compile(

@@ -13,7 +13,7 @@ from typing import Final, Self
 import uvicorn
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.web import logins, tls
 from twinledger.portal.web.connections import IDLE_S, Listener
 from twinledger.portal.web.settings import Settings

@@ -7,8 +7,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.portal.web.public_url import PublicUrl
 
 DEFAULT_ADDRESS: Final = "127.0.0.1:7480"

@@ -7,8 +7,8 @@ from urllib.parse import parse_qsl
 from fastapi import APIRouter, Request
 from starlette.responses import RedirectResponse, Response
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.portal.web.admission import CHOICE_COOKIE
 from twinledger.portal.web.entrance import own_target, set_cookie
 from twinledger.portal.web.principals import choices_of

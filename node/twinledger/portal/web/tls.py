@@ -9,8 +9,8 @@ from typing import Final, NoReturn
 
 from cryptography import x509
 
-from twinledger.files.user_files import errors_naming, read_file
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files.user_files import errors_naming, read_file
 
 _LOOPBACK_NAMES: Final = ("localhost", "127.0.0.1", "::1")
 

@@ -6,8 +6,8 @@ from typing import Final
 from starlette.datastructures import Headers
 from starlette.responses import Response
 
-from twinledger.files import html_verifier
 from twinledger.portal.web.bodies import HTML, Body
+from twinledger.system.files import html_verifier
 
 PATH: Final = f"/{html_verifier.FILE_NAME}"
 

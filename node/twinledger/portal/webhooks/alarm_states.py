@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import or_, select
 
-from twinledger.ledger.limits import SECOND_US
+from twinledger.core.ledger.limits import SECOND_US
 from twinledger.mirror.alarms import access, descriptions
 from twinledger.mirror.alarms.answers import RaisedAlarm, without_private_values
 from twinledger.mirror.alarms.coverage import Store, opened_stores

@@ -8,9 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.webhooks import cursors, orders
 from twinledger.portal.webhooks.alarm_states import StateEvent
 from twinledger.portal.webhooks.cursors import SetAside, StoredCursor
@@ -18,6 +17,7 @@ from twinledger.portal.webhooks.events import Delivery
 from twinledger.portal.webhooks.lost_rights import Loss
 from twinledger.portal.webhooks.settings import Hook
 from twinledger.portal.webhooks.spans import Debt, Deferral, Early, Mark, Position, Selection, Span
+from twinledger.system.files.user_files import errors_naming
 
 _logger = logging.getLogger("twinledger.mirror.webhooks.book")
 

@@ -9,9 +9,7 @@ from typing import Final, Self
 
 from pydantic import TypeAdapter, ValidationError
 
-from twinledger.files import durable
-from twinledger.files.user_files import errors_naming
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.webhooks.orders import Action, Order
 from twinledger.portal.webhooks.settings import Kind
 from twinledger.portal.webhooks.spans import (
@@ -24,6 +22,8 @@ from twinledger.portal.webhooks.spans import (
     Span,
     Split,
 )
+from twinledger.system.files import durable
+from twinledger.system.files.user_files import errors_naming
 
 CURSORS_FOLDER: Final = "webhooks"
 """The folder of these files, in the mirror's folder."""

@@ -20,7 +20,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import Final
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.portal.webhooks import alarm_states
 from twinledger.portal.webhooks.cursors import SetAside
 from twinledger.portal.webhooks.events import KINDS, Batch, Delivery, Message, batch_of

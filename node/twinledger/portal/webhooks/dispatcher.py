@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.mirror.following.progress import WebhookReport
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal.webhooks.cursors import CURSORS_FOLDER

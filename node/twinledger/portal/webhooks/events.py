@@ -21,10 +21,11 @@ from typing import Any, Final
 from sqlalchemy import Select, select, tuple_
 
 from twinledger.client import Cursor, TwinUpdate
-from twinledger.ledger.canonical import EPOCH
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.receipt import EventKind, Receipt
+from twinledger.core.ledger.canonical import EPOCH
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.receipt import EventKind, Receipt
+from twinledger.core.queries.segment_notices import may_commit_segments
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.database import schema
@@ -42,7 +43,6 @@ from twinledger.portal.webhooks import (
 from twinledger.portal.webhooks.lost_rights import Entitled, Loss
 from twinledger.portal.webhooks.settings import Hook, Kind
 from twinledger.portal.webhooks.spans import WHOLE_TRANSACTION, Debt, Gap, Position, Span, Split
-from twinledger.queries.segment_notices import may_commit_segments
 
 _NOTICE: Final = WHOLE_TRANSACTION - 1
 """The part of the notice that events of its transaction are skipped."""

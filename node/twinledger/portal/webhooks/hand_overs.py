@@ -11,14 +11,14 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Table, select, tuple_
 
 from twinledger.client import Cursor
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.access import KEEPERS
+from twinledger.core.twins.custody import CustodyKind
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import View
 from twinledger.portal.webhooks import transfers
-from twinledger.twins.access import KEEPERS
-from twinledger.twins.custody import CustodyKind
 
 _UPDATES: Final = schema.updates.c
 _ENTRY: Final = schema.custody_entries.c

@@ -14,9 +14,15 @@ from typing import Any, Final, cast
 from sqlalchemy import Select, func, or_, select, tuple_
 
 from twinledger.client import Cursor
-from twinledger.consortium.identities import find_identity, identity_key
-from twinledger.ledger.names import IdentityName, TwinId
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.consortium.identities import find_identity, identity_key
+from twinledger.core.ledger.names import IdentityName, TwinId
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.approvals import find_approval
+from twinledger.core.twins.fleets import FLEETS, fleet_key
+from twinledger.core.twins.operations.registry import disclose
+from twinledger.core.twins.policy import POLICIES, policy_key
+from twinledger.core.twins.reading import find_twin
+from twinledger.core.twins.visibility import Visibility
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_KEYS, RowState, covered_ranges
@@ -25,12 +31,6 @@ from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.view import View
 from twinledger.portal.webhooks import hand_overs, transfers
 from twinledger.portal.webhooks.settings import Hook
-from twinledger.twins.approvals import find_approval
-from twinledger.twins.fleets import FLEETS, fleet_key
-from twinledger.twins.operations.registry import disclose
-from twinledger.twins.policy import POLICIES, policy_key
-from twinledger.twins.reading import find_twin
-from twinledger.twins.visibility import Visibility
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.operation_pb2 import Operation
 

@@ -14,7 +14,8 @@ from functools import partial
 from typing import Final
 from urllib.parse import urlencode
 
-from twinledger.ledger.untrusted import first_few
+from twinledger.core.ledger.untrusted import first_few
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.alarms import descriptions
 from twinledger.mirror.alarms.answers import RaisedAlarm
 from twinledger.mirror.episodes.alarm_rows import AlarmState
@@ -27,7 +28,6 @@ from twinledger.portal.webhooks.notes import Note
 from twinledger.portal.webhooks.runner import Runner, Surroundings, backoff_s
 from twinledger.portal.webhooks.settings import Hook
 from twinledger.portal.webhooks.spans import Deferral, Mark, Position, Span
-from twinledger.proofs.wording.phrases import plural
 
 QUIET_S: Final = 3.0
 """A message leaves when no further alarm has come for so long."""

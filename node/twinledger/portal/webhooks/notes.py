@@ -8,7 +8,7 @@ from typing import Final
 
 from pydantic import TypeAdapter
 
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.untrusted import printable
 from twinledger.mirror import children
 from twinledger.portal.webhooks.failures import Failure, Outcome, cause_of
 from twinledger.portal.webhooks.settings import Hook

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
-from twinledger.files import durable
-from twinledger.files.user_files import errors_naming
+from twinledger.system.files import durable
+from twinledger.system.files.user_files import errors_naming
 
 
 class Action(StrEnum):

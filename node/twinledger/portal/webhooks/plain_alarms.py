@@ -8,8 +8,8 @@ from typing import Final
 
 from sqlalchemy import and_, func, or_, select
 
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.ledger.receipt import EventKind
 from twinledger.mirror.database import episode_schema, schema
 from twinledger.mirror.episodes.stores import read_head
 from twinledger.mirror.reading.view import View

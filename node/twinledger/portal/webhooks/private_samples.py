@@ -11,16 +11,16 @@ from typing import Final
 from sqlalchemy import select
 
 from twinledger.client import Cursor
+from twinledger.core.proofs.series.gaps import Gap, GapKind
+from twinledger.core.twins.access import READ_ALL
+from twinledger.core.twins.content.rights import is_reader
+from twinledger.core.twins.private.bindings import find_numbered_twin
+from twinledger.core.twins.private.collections import EVERY_MEMBER, find_collection, is_holder
+from twinledger.core.twins.private.keys import TWIN_SHIFT, key_range, slot_of
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.view import View
 from twinledger.portal.webhooks.settings import Hook
-from twinledger.proofs.series.gaps import Gap, GapKind
-from twinledger.twins.access import READ_ALL
-from twinledger.twins.content.rights import is_reader
-from twinledger.twins.private.bindings import find_numbered_twin
-from twinledger.twins.private.collections import EVERY_MEMBER, find_collection, is_holder
-from twinledger.twins.private.keys import TWIN_SHIFT, key_range, slot_of
 from twinledger.v1.private_series_pb2 import CommitSegment
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 

@@ -14,7 +14,7 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Final, NoReturn
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress, WebhookReport
 from twinledger.mirror.lake.engine import missing_library

@@ -26,7 +26,7 @@ from html import escape
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.children import socket_to_mirror
 from twinledger.portal.webhooks.failures import Failure, Outcome, cause_of
 

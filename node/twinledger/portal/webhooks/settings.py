@@ -16,17 +16,17 @@ from urllib.parse import urlsplit
 import httpx2
 from pydantic import AfterValidator, Field, ValidationInfo, field_validator, model_validator
 
-from twinledger.files.extras import needing_extra
-from twinledger.files.settings import Section, read_settings
-from twinledger.files.text import plain_text
-from twinledger.files.user_files import read_file
-from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_prefix, watched_id
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_prefix, watched_id
 from twinledger.mirror.reading.history import WATCHED_MAX
 from twinledger.portal.web.operator_files import secret_text, settings_text
 from twinledger.portal.web.public_url import is_loopback_name
+from twinledger.system.files.extras import needing_extra
+from twinledger.system.files.settings import Section, read_settings
+from twinledger.system.files.text import plain_text
+from twinledger.system.files.user_files import read_file
 
 WEBHOOKS_FILE: Final = "webhooks.toml"
 """The default name of the file, in the mirror's folder."""

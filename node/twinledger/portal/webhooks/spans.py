@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import Final, Self
 
 from twinledger.client import Cursor
+from twinledger.core.queries.updates import WHOLE_BLOCK
 from twinledger.portal.webhooks.lost_rights import Loss
 from twinledger.portal.webhooks.settings import Hook, Kind
-from twinledger.queries.updates import WHOLE_BLOCK
 
 WHOLE_TRANSACTION: Final = WHOLE_BLOCK
 """The part of a position that lies after every event of its transaction."""

@@ -13,21 +13,21 @@ from typing import Any, Final
 from sqlalchemy import Row, Select, select, tuple_
 
 from twinledger.client import Cursor
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.ledger.names import MemberName
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.access import Access
+from twinledger.core.twins.access_rules import Rule
+from twinledger.core.twins.fleets import fleet_of_twin
+from twinledger.core.twins.operations.policy import DeleteAccessRule, PutAccessRule
+from twinledger.core.twins.operations.registry import read_operation
+from twinledger.core.twins.policy import Policy, load_policy
+from twinledger.core.twins.reading import find_twin
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access import Access
-from twinledger.twins.access_rules import Rule
-from twinledger.twins.fleets import fleet_of_twin
-from twinledger.twins.operations.policy import DeleteAccessRule, PutAccessRule
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.policy import Policy, load_policy
-from twinledger.twins.reading import find_twin
 
 _CHANGES_MAX: Final = 100
 """The changes of a twin's policy that are read back."""

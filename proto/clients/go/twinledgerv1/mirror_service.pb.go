@@ -86,7 +86,7 @@ type CertifiedBody struct {
 	// Canonical receipts, one for each transaction; the leaves of the header's receipts root.
 	Receipts [][]byte `protobuf:"bytes,2,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	// Why transactions had no effect, with authors and details: one canonical list, as
-	// twinledger.ledger.receipt.decode_refusals reads it. No hash covers this.
+	// twinledger.core.ledger.receipt.decode_refusals reads it. No hash covers this.
 	Refusals      []byte `protobuf:"bytes,3,opt,name=refusals,proto3" json:"refusals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

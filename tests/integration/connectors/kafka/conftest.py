@@ -6,7 +6,7 @@ from tests.support import engines
 from tests.support.connectors.kafka import GATEWAY, MockKafka, Plant
 from twinledger import testing
 from twinledger.client import Role
-from twinledger.connectors.kafka import running
+from twinledger.plugins.kafka import running
 
 
 @pytest.fixture(scope="module")

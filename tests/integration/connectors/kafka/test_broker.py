@@ -12,9 +12,9 @@ from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 from tests.support.cli.commands import invoke
 from tests.support.connectors.kafka import GATEWAY, PRIVATE
 from twinledger.client import Effect, Permission
-from twinledger.connectors.kafka import letters
-from twinledger.connectors.kafka.positions import Outdated, Positions, decoded
 from twinledger.devnet.creation import free_ports
+from twinledger.plugins.kafka import letters
+from twinledger.plugins.kafka.positions import Outdated, Positions, decoded
 
 pytestmark = pytest.mark.full
 

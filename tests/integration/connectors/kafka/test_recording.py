@@ -12,8 +12,8 @@ from tests.support.connectors.kafka import GATEWAY, PRIVATE, Plant
 from tests.support.nodes.previewing import interface
 from twinledger import testing
 from twinledger.client import Permission, Role, operations
-from twinledger.connectors.kafka.letters import Note
-from twinledger.connectors.kafka.positions import Outdated, Partition, Position, Positions
+from twinledger.plugins.kafka.letters import Note
+from twinledger.plugins.kafka.positions import Outdated, Partition, Position, Positions
 
 BOTH_KAFKAS = pytest.mark.parametrize(
     "kafka", ["mock", pytest.param("real", marks=pytest.mark.full)], indirect=True

@@ -5,7 +5,7 @@ import pytest
 from tests.support.connectors.opcua import GATEWAY, Plc, loop_in_thread
 from twinledger import testing
 from twinledger.client import Role
-from twinledger.connectors.opcua import subscription
+from twinledger.plugins.opcua import subscription
 
 
 @pytest.fixture(scope="module")

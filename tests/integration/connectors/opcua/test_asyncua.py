@@ -31,11 +31,11 @@ from tests.support.connectors.opcua import (
 from tests.support.nodes.single_node import free_address
 from twinledger.client import Code, LedgerError, Permission, operations
 from twinledger.connectors import private_rows, read_status, store
-from twinledger.connectors.opcua import backfill, browsing, running, subscription
-from twinledger.connectors.opcua.session import open_session
-from twinledger.connectors.opcua.settings import ServerSection, load
-from twinledger.connectors.opcua.subscription import Subscription
-from twinledger.connectors.opcua.variables import Phase, Variable, read_gaps
+from twinledger.plugins.opcua import backfill, browsing, running, subscription
+from twinledger.plugins.opcua.session import open_session
+from twinledger.plugins.opcua.settings import ServerSection, load
+from twinledger.plugins.opcua.subscription import Subscription
+from twinledger.plugins.opcua.variables import Phase, Variable, read_gaps
 
 UNECE = "http://www.opcfoundation.org/UA/units/un/cefact"
 FAHRENHEIT = ua.EUInformation(UNECE, int.from_bytes(b"FAH"), ua.LocalizedText("Grad F"))

@@ -16,8 +16,8 @@ from tests.support.connectors.node_opcua import NodeOpcua
 from tests.support.connectors.opcua import command, settings_file
 from tests.support.connectors.plant import Connector
 from tests.support.nodes.single_node import free_address
-from twinledger.connectors.opcua.variables import read_gaps
-from twinledger.inputs.times import microseconds
+from twinledger.core.inputs.times import microseconds
+from twinledger.plugins.opcua.variables import read_gaps
 
 MACHINES = 50
 

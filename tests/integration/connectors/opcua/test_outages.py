@@ -20,9 +20,9 @@ from tests.support.connectors.opcua import (
     values,
 )
 from twinledger.client import Code, LedgerError
-from twinledger.connectors.opcua import running
-from twinledger.connectors.opcua.session import Session
-from twinledger.connectors.opcua.variables import read_gaps
+from twinledger.plugins.opcua import running
+from twinledger.plugins.opcua.session import Session
+from twinledger.plugins.opcua.variables import read_gaps
 
 
 def gaps(folder):

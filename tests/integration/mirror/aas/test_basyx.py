@@ -8,8 +8,8 @@ from basyx.aas import model
 from basyx.aas.adapter.json import StrictAASFromJsonDecoder, read_aas_json_file
 
 from tests.integration.mirror.aas.plant import PUMP, Plant
-from twinledger.exchange.graphs.recognition import read_graph
-from twinledger.exchange.records import RelationshipEntry, TwinEntry
+from twinledger.bulk.recognition import read_graph
+from twinledger.bulk.records import RelationshipEntry, TwinEntry
 
 
 def test_it_reads_the_whole_ledger_with_values_and_extensions(plant: Plant):

@@ -6,9 +6,9 @@ import pytest
 
 from tests.support.mirror.rig import SECRET, Rig, post, restricted, rig_in
 from twinledger.client import operations as op
-from twinledger.ledger.roles import Role
-from twinledger.proofs.approvals import verify_approval
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.core.ledger.roles import Role
+from twinledger.core.proofs.approvals import verify_approval
+from twinledger.core.twins.access_rules import Effect, Permission
 
 
 @pytest.fixture(scope="module")

@@ -13,8 +13,8 @@ from tests.support.ledger.refusals import refused
 from tests.support.mirror.rig import DAY_US, Rig, restricted
 from tests.support.storage.disks import on_disk
 from twinledger.client import operations as op
-from twinledger.ledger.content.header import CHUNK_BYTES
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.content.header import CHUNK_BYTES
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import contents

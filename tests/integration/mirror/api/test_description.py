@@ -15,11 +15,11 @@ from tests.support.mirror.rig import DAY_US, Rig, closed, restricted, rig_in
 from tests.support.servers.postgres import empty_database
 from twinledger.client import ModelHash, Timestamp
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeRules
-from twinledger.ledger.roles import Role
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.consortium.governance.changes import ChangeRules
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.portal.api import routes
-from twinledger.rule_text import parse_rule
-from twinledger.twins.access_rules import Permission
 
 MODEL = {
     "@context": "dtmi:dtdl:context;3",

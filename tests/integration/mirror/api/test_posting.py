@@ -8,9 +8,9 @@ from tests.support.twins.build import model
 from twinledger.client import allow_implausible
 from twinledger.client import operations as op
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.roles import Role
-from twinledger.rule_text import parse_rule
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.roles import Role
 from twinledger.v1.operation_pb2 import MigrateTwin
 from twinledger.v1.transaction_pb2 import SignedTransaction
 

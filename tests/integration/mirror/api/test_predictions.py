@@ -23,7 +23,7 @@ from twinledger.client import operations as op
 from twinledger.client.reading.series import recorded_samples
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.sending.sender import Sender
-from twinledger.predictions.form import POINTS_MAX
+from twinledger.core.predictions.form import POINTS_MAX
 
 MODEL = ModelHash.of("guess\x1b[2J", b"weights")
 LATER_US = DAY_US + 2 * HOUR_US

@@ -8,13 +8,13 @@ import pytest
 
 from tests.support.mirror.rig import Rig, closed, proof_of, rig_in
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.following.private_samples import PrivateSamples
 from twinledger.mirror.lake.node_calls import NodeCalls
-from twinledger.node.logs import JsonFormatter, hide_error_texts
 from twinledger.portal.aas.routes import router
+from twinledger.server.logs import JsonFormatter, hide_error_texts
+from twinledger.system.rpc import cancel_and_wait
 
 T0 = 20_089 * DAY_US
 DAY = {"from": "2025-01-01T00:00Z", "to": "2025-01-02T00:00Z"}

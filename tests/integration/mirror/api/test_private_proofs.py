@@ -15,13 +15,13 @@ from tests.support.proofs.files import ProofFile
 from twinledger.cli.shell.proving import print_condition
 from twinledger.client import Code, LedgerWarning, proofs
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.core.proofs.bundle import Bundle
 from twinledger.mirror.cases.assembling import make_case
 from twinledger.mirror.cases.request import CaseRequest
 from twinledger.mirror.following.private_samples import PrivateSamples
 from twinledger.mirror.proofs import proving
 from twinledger.portal.explorer.claims import Checked
-from twinledger.proofs.bundle import Bundle
+from twinledger.system.rpc import cancel_and_wait
 
 NURSE, DOCTOR, GUEST = "utility/nurse", "utility/doctor", "utility/guest"
 START_US = (time.time_ns() // 1_000 // HOUR_US - 5) * HOUR_US

@@ -21,13 +21,13 @@ from tests.support.mirror.rig import (
 from twinledger.cli.root import root
 from twinledger.client import Code, LedgerError, proofs
 from twinledger.client import operations as op
+from twinledger.core.proofs.verify import verify
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.proofs import fetching, proving, response_verification
 from twinledger.mirror.reading import history, twins
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.view import ITEMS_MAX
-from twinledger.proofs.verify import verify
 
 DAY = {"from": "2025-01-01T00:00Z", "to": "2025-01-02T00:00Z"}
 ADMIN = "utility/admin"

@@ -12,8 +12,8 @@ from tests.support.mirror.rig import DAY_US, KEPT_HEIGHTS, SECRET, Rig, post, pr
 from twinledger.cli.root import root
 from twinledger.client import Identity, Profile
 from twinledger.client import operations as op
+from twinledger.client.rule_text import parse_rule
 from twinledger.portal.api.rules import TEXT_BYTES_MAX
-from twinledger.rule_text import parse_rule
 
 RULE = f"""rule r-cold for twin "r-oven" when telemetry.heat < 40
 then set alarm = telemetry.heat set recipe = "{SECRET}" """

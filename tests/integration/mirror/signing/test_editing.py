@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from tests.support.twins import build
+from twinledger.bulk.importing.plan import Choices, OnConflict
+from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.client import Code, LedgerError, Role, Timestamp, operations
-from twinledger.client.importing.plan import Choices, OnConflict
-from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.core.twins.access_rules import Permission
 from twinledger.portal.explorer.editing import rights
 from twinledger.portal.signing import imports
 from twinledger.portal.signing.actions import twins
 from twinledger.portal.signing.imports import Imports, Source
-from twinledger.twins.access_rules import Permission
 
 USUAL = Choices(OnConflict.STOP, skip_refused=False, create_missing=False)
 LOGGER = Source("logger.csv", b"time,flow\n2026-03-13T08:00:00Z,1.5\n2026-03-13T09:00:00Z,2.5\n")

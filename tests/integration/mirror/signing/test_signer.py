@@ -13,15 +13,15 @@ from twinledger.client import Code, Identity, LedgerError, Rejected, Role, opera
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.client.sending.transactions import OutcomeUnknown
-from twinledger.credentials.external import pkcs11_token, ssh_agent
-from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
-from twinledger.ledger import domains
+from twinledger.core.ledger import domains
 from twinledger.mirror.reading import chain
 from twinledger.portal.access_log import AccessLog
 from twinledger.portal.signing import actions, idempotency
 from twinledger.portal.signing.actions import agreements, twins
 from twinledger.portal.signing.idempotency import Idempotency, Stored
 from twinledger.portal.signing.signer import Actor
+from twinledger.system.credentials.external import pkcs11_token, ssh_agent
+from twinledger.system.credentials.external.pkcs11_uri import Pkcs11Uri
 
 
 def counting(twin_id):

@@ -24,7 +24,7 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.servers.reverse_proxy import ReverseProxy, reverse_proxy
 from twinledger.client import Identity
 from twinledger.client.operations import admit_identity
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
 from twinledger.portal.explorer.mounting import PAGES
 
 __all__ = ["chromium", "tab"]

@@ -9,7 +9,7 @@ import pytest
 from tests.support.mirror.browser import PHONE, launched, watched
 from tests.support.mirror.served import OWN_IDENTITY, serving
 from tests.support.mirror.sockets import POLLING
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal.access_log import AccessLog
 from twinledger.portal.web import owner

@@ -10,11 +10,11 @@ from tests.support.mirror.browser import DEADLINE_MS, chromium, settle, watched
 from tests.support.mirror.served import PASSWORD, in_a_thread, serving
 from tests.support.proofs.files import published_files
 from tests.support.proofs.html_verifier import HtmlVerifier
-from twinledger.files import html_verifier
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.portal.web import logins, origins
 from twinledger.portal.web.server import Port
 from twinledger.portal.web.settings import Settings
+from twinledger.system.files import html_verifier
 
 __all__ = ["chromium"]
 

@@ -16,8 +16,8 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.servers.keycloak import Keycloak, running_keycloak
 from twinledger.client import Identity
 from twinledger.client.operations import admit_identity
+from twinledger.core.ledger.roles import Role
 from twinledger.devnet.creation import free_ports
-from twinledger.ledger.roles import Role
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 

@@ -34,16 +34,16 @@ from twinledger.client.operations import (
     revoke_identity,
     rotate_key,
 )
-from twinledger.files import html_verifier
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.read_token import make_token
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.read_token import make_token
+from twinledger.core.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.portal.explorer import frame
 from twinledger.portal.running import OWN_PATHS
 from twinledger.portal.web import connections, guard, logins, pages
 from twinledger.portal.web.limits import TokenBucket
 from twinledger.portal.web.public_url import PublicUrl
+from twinledger.system.files import html_verifier
 
 WHO = "/api/probe/identity"
 BROWSER = {"Accept": "text/html,*/*", "Sec-Fetch-Site": "none"}

@@ -21,7 +21,7 @@ from tests.support.servers.mock_provider import (
     mock_provider,
 )
 from twinledger.client.operations import admit_identity, revoke_identity
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
 from twinledger.portal.access_log import AccessLog
 from twinledger.portal.web import logins
 from twinledger.portal.web.principals import principal_of

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.mirror.served import PASSWORD, serving
 from twinledger.client.operations import create_twin
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.portal.web.public_url import PublicUrl
 
 ORIGIN = "https://example.com"

@@ -8,10 +8,10 @@ import pytest
 
 from tests.integration.segments.writing.looking import BOTH, INSURER, readers, refused, values
 from tests.support.cli.commands import invoke
+from twinledger.bulk.temporary import TemporaryFolder
 from twinledger.client import Code, LedgerWarning
 from twinledger.client import operations as op
 from twinledger.client.sending.sender import Sender
-from twinledger.exchange.temporary import TemporaryFolder
 
 
 @pytest.fixture
@@ -144,8 +144,8 @@ def test_the_list_of_refused_rows_has_no_private_value(clinic, twin, table, tmp_
 _DYING = """
 import os, sys
 from twinledger.client import Identity, connect_sync
-from twinledger.client.importing.journal import Journal
-from twinledger.exchange.temporary import TemporaryFolder
+from twinledger.bulk.importing.journal import Journal
+from twinledger.bulk.temporary import TemporaryFolder
 folder, end, ends = TemporaryFolder(), Journal.end, []
 Journal.end = lambda *terms: os._exit(9) if ends else ends.append(1) or end(*terms)
 identity = Identity.load(sys.argv[1].removesuffix("toml") + "key")
@@ -182,7 +182,7 @@ def test_an_export_deletes_the_folder_of_a_killed_one_but_not_of_a_running_one(
 
 _TERMINATED = """
 import signal, sys
-from twinledger.exchange.temporary import TemporaryFolder, deleted_on_termination
+from twinledger.bulk.temporary import TemporaryFolder, deleted_on_termination
 with deleted_on_termination():
     folder = TemporaryFolder(sys.argv[1])
     signal.raise_signal(signal.SIGTERM)

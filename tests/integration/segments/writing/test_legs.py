@@ -12,9 +12,9 @@ from twinledger.client import Code, LedgerError, Permission, connect
 from twinledger.client import operations as op
 from twinledger.client.private_series.transport import SegmentTransport
 from twinledger.connectors import Outbox, Reading
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.node.services import open_legs
-from twinledger.storage.chain.reader import ChainReader
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.server.services import open_legs
+from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.v1.write_terms_pb2 import AskedLeg, FindOpenLegsRequest
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")

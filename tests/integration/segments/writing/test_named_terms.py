@@ -10,7 +10,7 @@ from tests.support.cli.commands import invoke
 from twinledger.client import Code, Permission, Samples
 from twinledger.client import operations as op
 from twinledger.client.internal.writing import Privacy, PrivateWrite, writer_of
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 
 
 @pytest.fixture

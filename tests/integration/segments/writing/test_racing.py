@@ -6,8 +6,8 @@ from tests.integration.segments.writing.looking import BOTH, SECRET, refused
 from tests.support.cli.user import until
 from twinledger.client import Code
 from twinledger.client import operations as op
-from twinledger.node.ordering.fair_queue import Account
-from twinledger.node.ordering.proposer import Proposer
+from twinledger.server.ordering.fair_queue import Account
+from twinledger.server.ordering.proposer import Proposer
 
 
 @pytest.fixture

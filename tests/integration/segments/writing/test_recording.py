@@ -23,9 +23,9 @@ from twinledger.client.delivery.private import oversights, sorting
 from twinledger.client.internal.connection import session_of
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import OutcomeUnknown
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.node.services.write_terms import WriteTerms
-from twinledger.twins.operations.exposure import PUBLIC_SALT
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.operations.exposure import PUBLIC_SALT
+from twinledger.server.services.write_terms import WriteTerms
 
 
 def test_samples_are_stored_as_the_model_has_them_with_a_segment_for_each_day(site, clinic, twin):

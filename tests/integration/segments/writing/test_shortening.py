@@ -14,8 +14,8 @@ from twinledger.client import Code, LedgerError, Permission, operations
 from twinledger.client.correcting import alarm_rules, shortening
 from twinledger.client.internal.writing import PrivateWrite
 from twinledger.connectors import Outbox, Reading
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.limits import SECOND_US
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.limits import SECOND_US
 
 GATEWAY = "clinic/gateway"
 

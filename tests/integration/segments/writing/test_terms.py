@@ -12,7 +12,7 @@ from twinledger.client import Code, LedgerWarning, Rejected
 from twinledger.client import operations as op
 from twinledger.client.internal.connection import session_of
 from twinledger.client.sending.write_terms import KnownTerms
-from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 
 MONITOR, GATEWAY = "maker/monitor", "clinic/gateway"
 

@@ -10,7 +10,7 @@ from tests.support.cli.running import Run, code_of
 from tests.support.client.fake_node import CHAIN_ID, FakeNode
 from tests.support.consortium.liars import evidence_against
 from tests.support.execution.chain import signer
-from twinledger.ledger.heads.evidence import Evidence
+from twinledger.core.ledger.heads.evidence import Evidence
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

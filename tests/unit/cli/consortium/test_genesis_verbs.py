@@ -9,11 +9,11 @@ from tests.support.certificates.strange_certificates import of_version_1
 from tests.support.cli.cases import join
 from tests.support.cli.running import Run, code_of, json_of
 from twinledger.client import Identity, Profile
-from twinledger.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
-from twinledger.consortium.nodes import NodeCertificate
-from twinledger.credentials.key_files import read_public
-from twinledger.credentials.node_keys import NodeKeys
-from twinledger.ledger.key_file import Purpose
+from twinledger.core.consortium.files.join_file import LOG_LINE, WITNESS_LINE, JoinFile, build_join
+from twinledger.core.consortium.nodes import NodeCertificate
+from twinledger.core.ledger.key_file import Purpose
+from twinledger.system.credentials.key_files import read_public
+from twinledger.system.credentials.node_keys import NodeKeys
 
 
 def test_two_founders_make_a_genesis_file(run: Run, tmp_path: Path) -> None:

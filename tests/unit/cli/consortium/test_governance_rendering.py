@@ -12,18 +12,18 @@ from twinledger.cli.consortium.rendering import (
 from twinledger.client.governing.risks import certifying_warnings, plan_warnings, quorum_warnings
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.changes import (
+from twinledger.core.consortium.governance.changes import (
     Change,
     ChangeProtocol,
     ChangeRules,
     GrantNamespaces,
     RemoveMember,
 )
-from twinledger.consortium.governance.plan import ground_of, plan
-from twinledger.consortium.governance.proposals import Proposal, Status
-from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
-from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.proofs.wording.proposals import meaning
+from twinledger.core.consortium.governance.plan import ground_of, plan
+from twinledger.core.consortium.governance.proposals import Proposal, Status
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
+from twinledger.core.ledger.names import IdentityName, MemberName
+from twinledger.core.proofs.wording.proposals import meaning
 
 NOW = ConsortiumState(World.of(3).consortium, GENESIS_PROTOCOL, 8)
 GROUND, MOVED = ground_of(NOW.consortium, GENESIS_PROTOCOL), b"m" * 32

@@ -4,9 +4,9 @@ import pytest
 
 from tests.support.cli.running import Run
 from tests.support.client.fake_node import FakeNode, Refusal
-from twinledger.consortium.governance.changes import RemoveMember
-from twinledger.consortium.governance.proposals import Proposal
-from twinledger.ledger.names import IdentityName, MemberName
+from twinledger.core.consortium.governance.changes import RemoveMember
+from twinledger.core.consortium.governance.proposals import Proposal
+from twinledger.core.ledger.names import IdentityName, MemberName
 from twinledger.v1.consortium_service_pb2 import ProposalRecord
 
 HIDDEN = "maker/admin: change_rules max_operations=5\x1b[8m"

@@ -5,10 +5,10 @@ from pathlib import Path
 from tests.support.cli.user import User
 from twinledger.cli.mirror.options import require_known_variables
 from twinledger.cli.mirror.run import run
-from twinledger.connectors.mqtt.settings import Settings
 from twinledger.devnet.process import child_environment
-from twinledger.files.settings import MQTT_PREFIX, spelling_warnings, variables_of
-from twinledger.node.configuration import Configuration
+from twinledger.plugins.mqtt.settings import Settings
+from twinledger.server.configuration import Configuration
+from twinledger.system.files.settings import MQTT_PREFIX, spelling_warnings, variables_of
 
 
 def test_every_option_has_a_variable() -> None:

@@ -9,7 +9,7 @@ import pytest
 from tests.support.cli.running import Run
 from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.client.operated_node import OperatedNode
-from twinledger.node.monitoring.shutting_out import read
+from twinledger.server.monitoring.shutting_out import read
 
 
 def test_leadership_is_handed_to_the_node_that_the_command_names(talk: Run, node: FakeNode) -> None:

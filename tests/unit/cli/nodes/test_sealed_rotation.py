@@ -11,10 +11,16 @@ from tests.support.cli.running import Run
 from tests.support.client.fake_node import FakeNode, Refusal
 from twinledger.cli.shell import passphrases
 from twinledger.client import Identity, Profile
-from twinledger.credentials.key_files import read_key, read_public
-from twinledger.credentials.node_keys import LOG, WITNESS, NodeKeys, public_keys, transport_files
-from twinledger.ledger.key_file import Purpose
-from twinledger.maintenance import key_rotation as signing
+from twinledger.core.ledger.key_file import Purpose
+from twinledger.server.maintenance import key_rotation as signing
+from twinledger.system.credentials.key_files import read_key, read_public
+from twinledger.system.credentials.node_keys import (
+    LOG,
+    WITNESS,
+    NodeKeys,
+    public_keys,
+    transport_files,
+)
 from twinledger.v1 import operation_pb2, transaction_pb2
 
 ADMIN, NODE = "of the admin", "of the node"

@@ -8,14 +8,14 @@ import pytest
 from tests.support.cli.cases import join
 from tests.support.cli.running import Run, code_of, json_of
 from twinledger.client import Identity, Profile
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.credentials.profile import TrustedNode
-from twinledger.files.signed_files import load_genesis, load_join
-from twinledger.ledger.transaction import Signer
-from twinledger.maintenance import node_check
-from twinledger.maintenance.node_setup import local_address
-from twinledger.node.configuration import load
-from twinledger.node.remedies import commands_to_initialise
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.ledger.transaction import Signer
+from twinledger.server.configuration import load
+from twinledger.server.maintenance import node_check
+from twinledger.server.maintenance.node_setup import local_address
+from twinledger.server.remedies import commands_to_initialise
+from twinledger.system.credentials.profile import TrustedNode
+from twinledger.system.files.signed_files import load_genesis, load_join
 
 pytestmark = pytest.mark.slow
 

@@ -15,8 +15,8 @@ from tests.support.client.fake_node import FakeNode
 from tests.support.ledger.refusals import refused
 from twinledger.cli.shell import connection
 from twinledger.client import Identity, Profile, TrustedNode
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.devnet.creation import create
-from twinledger.ledger.errors import Code, LedgerError
 
 
 @pytest.fixture
@@ -72,7 +72,7 @@ def test_a_devnets_node_is_backed_up_by_the_admin_of_its_own_member(
         callers.append(identity.name)
         return 0
 
-    monkeypatch.setattr("twinledger.maintenance.live_backup.back_up_running", back_up)
+    monkeypatch.setattr("twinledger.server.maintenance.live_backup.back_up_running", back_up)
     devnet = create(tmp_path / "D", 2).path
     run("node", "backup", "--node", "maintenance-1", "--devnet", devnet, tmp_path / "backup")
     assert callers == ["maintenance/admin"]

@@ -6,11 +6,11 @@ from functools import partial
 import pytest
 
 from tests.support.ledger.refusals import refused
+from twinledger.core.inputs.cells import cell_text
+from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.cli.shell.sample_files import SampleSource
-from twinledger.exchange.tables.cells import cell_text
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.inputs.times import parse_time
-from twinledger.ledger.errors import Code
+from twinledger.core.inputs.times import parse_time
+from twinledger.core.ledger.errors import Code
 
 DAYS = "2026-03-14", "2026-03-15"
 TIMES_US = [parse_time(each)[0] for each in DAYS]

@@ -3,7 +3,7 @@
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.client import Effect, Permission
 from twinledger.client import operations as op
-from twinledger.twins.operations.registry import KINDS
+from twinledger.core.twins.operations.registry import KINDS
 
 RESTRICTING = [
     op.put_rule("a", op.rule("member:b", [Permission.READ], effect=Effect.REVOKE)),

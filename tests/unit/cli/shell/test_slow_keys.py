@@ -4,8 +4,8 @@ import pytest
 
 from twinledger.cli.shell.connection import Connection, Target
 from twinledger.client import Identity, Profile
-from twinledger.credentials.external.key import ExternalKey
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.credentials.external.key import ExternalKey
 
 
 @pytest.mark.parametrize(

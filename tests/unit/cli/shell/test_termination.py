@@ -14,7 +14,7 @@ import errno, click
 from twinledger.cli.shell import output
 from twinledger.cli.shell.lazy_group import LazyGroup
 from twinledger.client.connection.warning import warn
-from twinledger.inputs.findings import Finding
+from twinledger.core.inputs.findings import Finding
 
 @click.command()
 @click.option("--json", is_flag=True)

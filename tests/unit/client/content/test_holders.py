@@ -32,14 +32,14 @@ from twinledger.client.connection.nodes import Endpoint, RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import private_paths_of
 from twinledger.client.plans.writer import Writer
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger import canonical
-from twinledger.ledger.content.header import Header, commitment
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.ledger.transaction import TransactionId
-from twinledger.node.services.rendering import content_message
-from twinledger.twins.content.records import PATHS_MAX
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.ledger import canonical
+from twinledger.core.ledger.content.header import Header, commitment
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.limits import DEFAULT_LIMITS
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins.content.records import PATHS_MAX
+from twinledger.server.services.rendering import content_message
 from twinledger.v1 import content_service_pb2 as pb
 from twinledger.v1.ledger_service_pb2 import Error
 from twinledger.v1.twin_service_pb2 import GetTwinResponse

@@ -6,7 +6,7 @@ from typing import Any
 
 from tests.support.client.fake_node import FakeLedger, FakeNode
 from twinledger.client import Identity, connect
-from twinledger.ledger.transaction import operation_messages
+from twinledger.core.ledger.transaction import operation_messages
 from twinledger.v1 import block_pb2, transaction_pb2
 
 EIGHT_US = 1_700_035_200_000_000

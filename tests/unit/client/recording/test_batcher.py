@@ -11,7 +11,7 @@ from tests.support.client.looped import looped, until
 from tests.unit.client.recording.recorded import EIGHT_US, RecordingLedger, connected, counting
 from twinledger.client import Code, Identity, LedgerError, RecordingError, connect_sync
 from twinledger.client.delivery import batcher as batcher_module
-from twinledger.files import platform
+from twinledger.system.files import platform
 
 
 @pytest.fixture(autouse=True)

@@ -14,7 +14,7 @@ from twinledger.client.delivery.journal import Ending, commit, conclude
 from twinledger.client.delivery.loads import Batch, Change, Run, operations_of, packed, stretches
 from twinledger.client.operations import update_twin
 from twinledger.client.plans.plan import WritePlan
-from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, HOUR_US
 
 
 def sources(load) -> list:

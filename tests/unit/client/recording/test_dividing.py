@@ -11,8 +11,8 @@ from twinledger.client.delivery.dividing import RULE_STEPS_MAX, Divider, by_time
 from twinledger.client.delivery.loads import pack
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.turns import Turns, in_step
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DEFAULT_LIMITS, SECOND_US
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, SECOND_US
 
 COSTLY = LedgerError(Code.RULE_TOO_COSTLY, "the rules of one transaction may cause work of 200,000")
 

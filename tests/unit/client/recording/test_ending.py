@@ -217,7 +217,7 @@ def test_a_forked_child_that_goes_on_in_its_parents_event_loop_fails_and_names_t
 def test_a_forked_child_survives_dropping_an_inherited_channel(node: FakeNode) -> None:
     program = """
     import gc
-    from twinledger.credentials.channels import open_channel
+    from twinledger.system.credentials.channels import open_channel
 
     async def closed_channel():
         async with open_channel(address, None) as channel:

@@ -28,8 +28,8 @@ from twinledger.client import (
 from twinledger.client.connection import ledger_time
 from twinledger.client.delivery.loads import operations_of, pack
 from twinledger.client.sending.signing import sign_transaction
-from twinledger.execution.prepare import prepare
-from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US, RANGES
+from twinledger.core.execution.prepare import prepare
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, HOUR_US, RANGES
 from twinledger.v1 import twin_service_pb2
 
 SMALL = replace(DEFAULT_LIMITS, max_transaction_bytes=RANGES["max_transaction_bytes"][0])

@@ -10,8 +10,8 @@ import pytest
 
 from tests.unit.client.recording.recorded import EIGHT_US, counting
 from twinledger.client import Code, LedgerError, Samples, Timestamp, operations, samples
-from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US
-from twinledger.twins.operations.registry import read_operation
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, HOUR_US
+from twinledger.core.twins.operations.registry import read_operation
 
 EIGHT = datetime(2023, 11, 15, 8, tzinfo=UTC)
 

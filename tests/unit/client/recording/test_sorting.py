@@ -13,9 +13,9 @@ from twinledger.client.plans.times import time_warning
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.samples import Samples
 from twinledger.client.sending.write_terms import Binding, KnownTwin, SeriesTerms
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.v1.write_terms_pb2 import BindingWriteTerms
 
 NOW_US = 20_000 * DAY_US

@@ -20,9 +20,9 @@ from tests.support.client.looped import looped, until
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, Ledger, OutcomeUnknown, Stage, operations
 from twinledger.client.connection import attempts, shared_streams
-from twinledger.ledger.keys import SIGNATURE_SIZE
-from twinledger.ledger.trees.signed_group import is_group_signature
-from twinledger.proofs.signed_transactions import check, split
+from twinledger.core.ledger.keys import SIGNATURE_SIZE
+from twinledger.core.ledger.trees.signed_group import is_group_signature
+from twinledger.core.proofs.signed_transactions import check, split
 
 UPDATE = operations.update_twin("pump-7", set={"flow": 13.0})
 

@@ -8,7 +8,7 @@ from tests.support.client.fake_node import CHAIN_ID, FakeNode, Loss, Nodes, Refu
 from tests.support.client.looped import looped
 from twinledger.client import Code, Identity, LedgerError, Profile, Rejected, TrustedNode, connect
 from twinledger.client import operations as op
-from twinledger.twins.operations.exposure import kept_out
+from twinledger.core.twins.operations.exposure import kept_out
 
 REFUSAL = Refusal("PROPERTY_IS_PRIVATE", detail=kept_out(Code.PROPERTY_IS_PRIVATE, 0).detail)
 SECRET = op.update_twin("a", set={"x": "secret"})

@@ -7,7 +7,7 @@ import pytest
 
 from twinledger.client import LedgerError, operations
 from twinledger.client.wire import from_message, to_message
-from twinledger.inputs.positions import check_positions
+from twinledger.core.inputs.positions import check_positions
 
 
 def test_a_decimal_keeps_its_digits_or_is_refused():

@@ -11,9 +11,9 @@ from tests.support.client.looped import looped
 from twinledger.client import Identity, connect_sync, operations
 from twinledger.client.operations import Operation
 from twinledger.client.sending.signing import Draft, sign_together
-from twinledger.ledger.keys import SIGNATURE_SIZE, SigningKey
-from twinledger.ledger.limits import RANGES
-from twinledger.proofs.signed_transactions import check, split
+from twinledger.core.ledger.keys import SIGNATURE_SIZE, SigningKey
+from twinledger.core.ledger.limits import RANGES
+from twinledger.core.proofs.signed_transactions import check, split
 
 UPDATE = operations.update_twin("pump-7", set={"flow": 13.0})
 

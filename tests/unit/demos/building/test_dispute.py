@@ -2,8 +2,8 @@
 
 import pytest
 
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.demos.building.dispute import contractor_pays_by_proof
-from twinledger.ledger.errors import LedgerError
 
 DESIGN = {"changes": [{"section": "desired", "path": "depth", "set": 200}]}
 REVISION = {"changes": [{"section": "desired", "path": "depth", "set": 240}]}

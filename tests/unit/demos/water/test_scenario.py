@@ -4,6 +4,7 @@ from itertools import pairwise
 
 import pytest
 
+from twinledger.core.ledger.roles import Role
 from twinledger.demos.water.gateways import Gateway, assign_gateways
 from twinledger.demos.water.hydraulics import simulate_net3
 from twinledger.demos.water.network import Day, Network
@@ -15,7 +16,6 @@ from twinledger.demos.water.scenario import (
     roles,
     yesterday,
 )
-from twinledger.ledger.roles import Role
 
 DAY_STARTS_US = 1_748_822_400_000_000
 

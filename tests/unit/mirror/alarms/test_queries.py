@@ -10,15 +10,15 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import execute, opened, pruned, refused
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.alarms import queries
 from twinledger.mirror.alarms.answers import AlarmFilter
 from twinledger.mirror.alarms.coverage import UNDER_WAY
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import driver_of
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Permission
 
 ADMIN, GUEST = "utility/admin", "maker/guest"
 DATABASES = ["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]

@@ -14,10 +14,14 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import pruned
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.roles import Role
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.approvals import find_approval
+from twinledger.core.twins.visibility import Visibility
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import RuleChanges
 from twinledger.mirror.database.checking import check
@@ -25,11 +29,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.reading import chain, history, twins
 from twinledger.mirror.reading.view import View
-from twinledger.node.services.approvals import previewing
-from twinledger.rule_text import parse_rule
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.approvals import find_approval
-from twinledger.twins.visibility import Visibility
+from twinledger.server.services.approvals import previewing
 
 ROLES = {"maker/clerk": Role.OPERATOR, "maker/meter": Role.DEVICE, "utility/clerk": Role.OPERATOR}
 SALE = op.transfer_twin("pack", "maker")

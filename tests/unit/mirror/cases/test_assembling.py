@@ -22,10 +22,10 @@ from tests.support.mirror.evidence import (
 from tests.support.servers.postgres import empty_database
 from tests.support.twins import build
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.twins.series.corrections import SampleChange
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 

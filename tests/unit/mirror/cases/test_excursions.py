@@ -15,17 +15,17 @@ from tests.support.mirror.evidence import facts
 from tests.support.mirror.trips import Trips, admin, altered, at, disputes
 from tests.support.proofs.files import FORMATS
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp, decode, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US, MINUTE_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.canonical import Timestamp, decode, encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.proofs.claims import StatedEpisode
+from twinledger.core.proofs.wording.catalogue import SOURCES
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.cases import dispute, excursions
 from twinledger.mirror.episodes.sources import inputs_of
 from twinledger.mirror.episodes.tracks import condition_of
-from twinledger.proofs.claims import StatedEpisode
-from twinledger.proofs.wording.catalogue import SOURCES
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 

@@ -23,11 +23,11 @@ from tests.support.mirror.evidence import (
 from tests.support.servers.postgres import empty_database
 from tests.support.twins import build
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror import cases
 from twinledger.mirror.typed_names import split_names
-from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 
 

@@ -12,13 +12,13 @@ from tests.support.mirror.evidence import facts
 from tests.support.mirror.trips import CLAUSE, Trips, admin, altered, at
 from tests.support.twins import build
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.bundle import Bundle
+from twinledger.core.proofs.verify import verify
+from twinledger.core.twins.rules.binding import followed_key
 from twinledger.mirror.cases import dispute, excursions
-from twinledger.proofs.bundle import Bundle
-from twinledger.proofs.verify import verify
-from twinledger.twins.rules.binding import followed_key
 
 pytestmark = pytest.mark.slow
 

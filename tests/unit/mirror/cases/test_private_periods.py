@@ -6,8 +6,8 @@ import pytest
 
 from tests.support.mirror.episodes import Watched, at, spell
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.cases import dispute
 from twinledger.mirror.cases.request import CaseRequest
 

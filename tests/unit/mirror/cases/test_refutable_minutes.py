@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from tests.support.mirror.trips import at
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.proofs.excursions import checking
-from twinledger.proofs.excursions.sentences import shape_of
-from twinledger.proofs.series.gaps import Gap, GapKind
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.proofs.excursions import checking
+from twinledger.core.proofs.excursions.sentences import shape_of
+from twinledger.core.proofs.series.gaps import Gap, GapKind
 
 pytestmark = pytest.mark.slow
 

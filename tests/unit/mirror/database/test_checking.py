@@ -21,8 +21,8 @@ from tests.support.mirror.story import (
 )
 from tests.support.twins.build import model, prop
 from twinledger.client import operations as op
-from twinledger.ledger.trees import state_tree
-from twinledger.ledger.trees.state_tree_page import make_leaf
+from twinledger.core.ledger.trees import state_tree
+from twinledger.core.ledger.trees.state_tree_page import make_leaf
 from twinledger.mirror.database import checking, findings, schema, subtrees
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.roots import tree_root

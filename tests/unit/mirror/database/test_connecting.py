@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.mirror.story import opened, story
 from tests.support.servers.postgres import Postgres, pgbouncer
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 

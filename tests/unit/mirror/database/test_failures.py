@@ -19,7 +19,7 @@ from tests.support.mirror.story import (
     story,
 )
 from tests.support.servers.postgres import PASSWORD
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema, writing
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database, driver_of

@@ -1,7 +1,7 @@
 """`changes` is derived from operations, so it would silently lack what a new kind changes."""
 
-from twinledger.twins.operations.kind import TwinOperationKind
-from twinledger.twins.operations.registry import KINDS
+from twinledger.core.twins.operations.kind import TwinOperationKind
+from twinledger.core.twins.operations.registry import KINDS
 
 IN_CHANGES = {
     *("create_twin", "update_twin", "migrate_twin", "transfer_twin", "retire_twin"),

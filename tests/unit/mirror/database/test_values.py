@@ -12,14 +12,14 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import DATABASES, empty_database
 from tests.support.twins.build import model
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp, encode
-from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp, encode
+from twinledger.core.ledger.limits import PATH_DEPTH_MAX, Limits
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.records import PROPERTY_FORM, leaf_origin
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.values import origin_of, sample_of, value_of
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.records import PROPERTY_FORM, leaf_origin
-from twinledger.twins.series.totals import CALENDAR_END_US
 
 SQL = "'); DROP TABLE twins; -- %s ? <script>"
 VALUES: list[CanonicalValue] = [

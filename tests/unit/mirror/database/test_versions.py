@@ -13,7 +13,7 @@ from tests.support.mirror.story import (
     story,
     without_writes,
 )
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
 from twinledger.mirror.database import roots
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.versions import lookups

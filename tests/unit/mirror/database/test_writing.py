@@ -18,9 +18,9 @@ from tests.support.mirror.story import (
     values,
     without_writes,
 )
-from twinledger.consortium.members import Consortium
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import state, writing
 from twinledger.mirror.database.blocks import Body
 from twinledger.mirror.database.checking import check

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.mirror.episodes import WARM, at
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes.stores import FILE_NAME
 
 AT_ONCE = "when telemetry.heat > 8 then raise warm"

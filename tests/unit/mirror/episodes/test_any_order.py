@@ -8,7 +8,7 @@ import pytest
 from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes import news, pieces, scans
 from twinledger.mirror.episodes.checking import check_episodes
 

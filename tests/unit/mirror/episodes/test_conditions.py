@@ -17,14 +17,14 @@ from tests.support.mirror.episodes import (
     spell,
 )
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.alarms import conditions, silent_twins
 from twinledger.mirror.alarms.conditions import Calm
 from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.portal.explorer import conditions as wording
 from twinledger.portal.explorer.pages import twin_table
-from twinledger.twins.access_rules import Permission
 
 NEWCOMER = "utility/driver"
 

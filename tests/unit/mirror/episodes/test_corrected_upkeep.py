@@ -11,13 +11,13 @@ from tests.support.mirror.alarm_stories import FIRST
 from tests.support.mirror.episodes import WARM, at
 from tests.support.mirror.iceberg import Exported
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.alarms import queries
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.episodes import past, pieces, renewals, scans
 from twinledger.mirror.episodes.stores import FILE_NAME
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 

@@ -7,11 +7,11 @@ from tests.support.execution.ruling import MODEL
 from tests.support.mirror.alarm_stories import FIRST, WITHDRAWN, Story, listed, play
 from tests.support.mirror.episodes import at
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.alarms import queries, sentences
 from twinledger.mirror.episodes import keeper, past
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 

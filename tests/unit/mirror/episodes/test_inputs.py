@@ -12,7 +12,7 @@ from tests.support.mirror.episodes import at
 from tests.support.readings import READINGS
 from tests.support.twins.build import model, telemetry
 from twinledger.client import operations as op
-from twinledger.ledger.limits import SECOND_US
+from twinledger.core.ledger.limits import SECOND_US
 
 UNITS = {"dtmi:utility:Box;1": "degreeCelsius", "dtmi:utility:Box;2": "kelvin"}
 

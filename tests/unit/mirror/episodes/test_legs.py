@@ -12,7 +12,7 @@ from tests.support.lengths import only_full
 from tests.support.mirror.episodes import at
 from tests.support.mirror.private_legs import Carried
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.episodes.stores import FILE_NAME, private_store, read_head
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Moment

@@ -9,9 +9,10 @@ from tests.support.execution.chain import UTILITY
 from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.episodes import GUEST, ask, at, let_guest_read, spell
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.alarms import exposure, queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, without_private_values
 from twinledger.mirror.alarms.closing_times import NOT_YET
@@ -21,7 +22,6 @@ from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.stores import destroy_private
 from twinledger.mirror.episodes.tracks import Stale, Track
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Permission
 
 pytestmark = pytest.mark.slow
 

@@ -14,8 +14,8 @@ from tests.support.mirror.lake import KeptLake
 from tests.support.mirror.private_legs import BRIEF, PEAK, Carried, log_soon, now, replace_rule
 from twinledger.client import Permission
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.ledger.roles import Role
 from twinledger.mirror.alarms import exposure, queries
 from twinledger.mirror.episodes import keeper, roster, sources
 from twinledger.mirror.lake.checking import check_lake

@@ -10,7 +10,7 @@ from tests.support.mirror.episodes import NOW, Watched, ask, at, spell
 from tests.support.mirror.private_legs import PEAK, now
 from twinledger.client import Code, LedgerError, Permission
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms import exposure, queries
 from twinledger.mirror.episodes import losses
 

@@ -11,12 +11,12 @@ from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import at, cut_off
 from tests.support.mirror.private_legs import BRIEF, PEAK, Carried, log_soon, now, replace_rule
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.mirror.episodes import shifts
 from twinledger.mirror.episodes.roster import Roster
 from twinledger.mirror.episodes.stores import FILE_NAME
 from twinledger.mirror.reading.sql import bindings
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 pytestmark = pytest.mark.slow
 

@@ -7,13 +7,13 @@ import pytest
 from tests.support.execution.chain import MAKER, UTILITY
 from tests.support.mirror.episodes import WARM, Watched, at
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.twins.reading import find_twin
 from twinledger.mirror.alarms import queries
 from twinledger.mirror.database.versions import storing
 from twinledger.mirror.episodes import renewals, scans, terms
 from twinledger.mirror.episodes.checking import check_episodes, forget_episodes
 from twinledger.mirror.episodes.terms import Term
-from twinledger.twins.reading import find_twin
 
 RULE = "utility/rule"
 HOT = WARM.replace("> 8", "> 50")

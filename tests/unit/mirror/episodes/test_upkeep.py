@@ -14,8 +14,8 @@ from tests.support.mirror.aged import move_days
 from tests.support.mirror.episodes import WARM, Watched, at, copy_state, cut_off
 from tests.support.mirror.iceberg import Exported
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.episodes import roster
 from twinledger.mirror.episodes.checking import check_episodes, check_private_file, forget_episodes
 from twinledger.mirror.episodes.stores import FILE_NAME

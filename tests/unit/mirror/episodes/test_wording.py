@@ -4,11 +4,11 @@ import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY, key_proof, signer
 from twinledger.client import operations as op
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.alarms import correctors, exposure, queries, sentences
 from twinledger.mirror.alarms.answers import without_private_values
 from twinledger.mirror.causes import queries as causes
-from twinledger.twins.access_rules import Permission
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
 from twinledger.mirror.following import backlog as module
 from twinledger.mirror.following.backlog import Backlog
 

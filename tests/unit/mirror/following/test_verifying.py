@@ -10,10 +10,10 @@ from tests.support.execution.chain import Chain
 from tests.support.execution.ruling import MODEL, adopt
 from tests.support.ledger.refusals import refused
 from twinledger.client.operations import create_twin
-from twinledger.ledger.errors import Code
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.checkpoint import origin_of
-from twinledger.ledger.receipt import Receipt
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.heads.checkpoint import origin_of
+from twinledger.core.ledger.receipt import Receipt
 from twinledger.mirror.following import verifying
 from twinledger.v1.mirror_service_pb2 import BlockPart, ChangedRecords, StateRecord
 

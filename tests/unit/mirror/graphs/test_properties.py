@@ -12,8 +12,8 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import pruned
 from tests.support.servers.postgres import DATABASES, empty_database
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.json_form import to_json
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.json_form import to_json
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer

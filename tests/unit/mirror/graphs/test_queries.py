@@ -15,7 +15,7 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.plant import BUILT_US, GUEST, admit_guest, ask, build, hide
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.graphs import answers, queries
 from twinledger.mirror.graphs.answers import Cut, Graph, Part, Question, Scope
 from twinledger.mirror.reading.view import View

@@ -11,9 +11,10 @@ from tests.support.mirror.aged import FROM_US, MIDNIGHT_US, ROWS, SERIES, TO_US,
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import DATABASES, empty_database
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.twins.series.range_totals import covering_keys
 from twinledger.mirror.database import moved_samples
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.predictions.outcomes import Outcomes
@@ -31,7 +32,6 @@ from twinledger.mirror.reading.series import (
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.portal.api import write_warnings
-from twinledger.twins.series.range_totals import covering_keys
 
 RULE = 'rule hot for model "Pump" when telemetry.heat > 50 for 3m then raise e(telemetry.heat)'
 

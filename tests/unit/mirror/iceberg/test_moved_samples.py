@@ -10,16 +10,16 @@ from tests.support.execution.chain import START_US
 from tests.support.mirror.aged import FROM_US, MIDNIGHT_US, ROWS, TO_US, Aged, move_days
 from tests.support.mirror.story import execute, refused
 from tests.support.servers.postgres import empty_database
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.iceberg import moves, stretch_files
 from twinledger.mirror.iceberg.stores import Folder
 from twinledger.mirror.reading import facets, hidden_parameters, twins
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.sql import old_samples
-from twinledger.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 

@@ -13,15 +13,15 @@ from tests.support.mirror.correcting import FIRST_US, Correcting
 from tests.support.mirror.iceberg import Exported
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.database import lake_index
 from twinledger.mirror.database.values import sample_of
 from twinledger.mirror.iceberg import files, ownership, public_rows
 from twinledger.mirror.iceberg.exporting import draft, public
 from twinledger.mirror.iceberg.stores import Folder, open_store, parse_location
 from twinledger.mirror.lake.keeping import store
-from twinledger.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 SAMPLES = "public_samples"

@@ -7,9 +7,9 @@ from tests.support.execution.protocol_3 import THEM, US, slots
 from tests.support.mirror.lake import Files, KeptLake
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.private.days import find_day
 from twinledger.mirror.lake.manifest import DayId
-from twinledger.twins.private.days import find_day
 
 
 class Site(Files):

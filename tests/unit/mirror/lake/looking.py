@@ -6,8 +6,8 @@ from pyarrow import parquet
 
 from tests.support.execution.protocol_3 import next_seal
 from twinledger.client import operations as op
-from twinledger.segments.files import SEAL, SegmentFile, pack
-from twinledger.segments.merging import seal_leaves
+from twinledger.core.segments.files import SEAL, SegmentFile, pack
+from twinledger.core.segments.merging import seal_leaves
 
 CONFIRMED, DISPUTED, OPEN = (("maker/admin",), ()), ((), ("maker/admin",)), ((), ())
 

@@ -19,15 +19,15 @@ from tests.unit.mirror.lake.looking import (
     totals,
 )
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.core.ledger.canonical import Timestamp, encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.core.segments.files import SEAL, SegmentFile
+from twinledger.core.segments.leaves import Leaf
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.lake.checking import check_lake
 from twinledger.mirror.lake.keeping import compaction, intake, keeper, store
 from twinledger.mirror.lake.report import read_report, warnings_of
-from twinledger.segments.files import SEAL, SegmentFile
-from twinledger.segments.leaves import Leaf
-from twinledger.twins.series.corrections import SampleChange
 
 
 @pytest.mark.usefixtures("database_url")

@@ -4,10 +4,10 @@ import pytest
 
 from tests.support.execution.chain import START_US as T
 from tests.unit.mirror.lake.looking import CONFIRMED, answers, dispute, forge, omitted, without
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.segments.leaves import Leaf, Omission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.lake.manifest import MISSING
-from twinledger.segments.leaves import Leaf, Omission
-from twinledger.twins.series.corrections import SampleChange
 
 
 def wait(kept):

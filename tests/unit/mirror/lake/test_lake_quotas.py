@@ -7,11 +7,11 @@ from tests.support.execution.chain import MAKER
 from tests.support.execution.chain import START_US as T
 from tests.unit.mirror.lake.looking import CONFIRMED, answers, forge
 from twinledger.client import operations as op
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.segments.leaves import Leaf
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.lake.manifest import MISSING
 from twinledger.mirror.lake.report import warnings_of
-from twinledger.segments.leaves import Leaf
-from twinledger.twins.access_rules import Permission
 
 QUOTA_BYTES = 20_000
 

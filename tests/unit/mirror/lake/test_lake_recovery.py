@@ -19,14 +19,14 @@ from tests.unit.mirror.lake.looking import (
     without,
 )
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.segments.leaves import Leaf
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.lake.checking import check_lake
 from twinledger.mirror.lake.keeping import erasing, recovery, store
 from twinledger.mirror.lake.manifest import MISSING
 from twinledger.mirror.lake.report import warnings_of
-from twinledger.segments.leaves import Leaf
-from twinledger.twins.series.corrections import SampleChange
 
 
 @contextmanager

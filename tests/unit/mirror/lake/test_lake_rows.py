@@ -5,10 +5,10 @@ import random
 import pytest
 
 from tests.support.lengths import seeds
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.segments.leaves import Leaf
+from twinledger.core.twins.private.keys import KeyParts
 from twinledger.mirror.lake.keeping import rows
-from twinledger.segments.leaves import Leaf
-from twinledger.twins.private.keys import KeyParts
 
 
 def some_run(chance, segment):

@@ -17,14 +17,14 @@ from tests.unit.mirror.lake.looking import (
     without,
 )
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.segments.files import SEAL, SegmentFile
+from twinledger.core.segments.leaves import Leaf, Omission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.lake.keeping import keeper, sealing
 from twinledger.mirror.lake.report import warnings_of
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.view import LakeAccess, View
-from twinledger.segments.files import SEAL, SegmentFile
-from twinledger.segments.leaves import Leaf, Omission
-from twinledger.twins.series.corrections import SampleChange
 
 
 def test_a_day_is_sealed_once_it_is_over_and_again_after_a_late_segment(site, owner):

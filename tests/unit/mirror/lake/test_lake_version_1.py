@@ -6,8 +6,8 @@ from tests.support.execution.chain import MAKER
 from tests.support.execution.chain import START_US as T
 from tests.unit.mirror.lake.looking import dispute, forge, without
 from twinledger.client import operations as op
-from twinledger.ledger.limits import HOUR_US
-from twinledger.segments.leaves import Leaf
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.segments.leaves import Leaf
 
 
 def wait(kept):

@@ -8,10 +8,10 @@ from pyarrow import parquet
 from tests.support.execution.chain import START_US
 from tests.support.mirror.iceberg import Exported
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.iceberg import private_rows
-from twinledger.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 SAMPLES = "private_samples"

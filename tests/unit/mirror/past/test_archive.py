@@ -18,17 +18,17 @@ from tests.support.proofs.stories import traffic
 from tests.support.proofs.world import World
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.proofs.building.histories import history_claim, transaction_claim
+from twinledger.core.proofs.building.reads import block_claim, parts_claim, state_claim
+from twinledger.core.proofs.bundle import encode_claim
+from twinledger.core.twins.state_kinds import leaf_position
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.versions import buckets, lookups
 from twinledger.mirror.past import archive
 from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.past.prover import Prover
-from twinledger.proofs.building.histories import history_claim, transaction_claim
-from twinledger.proofs.building.reads import block_claim, parts_claim, state_claim
-from twinledger.proofs.bundle import encode_claim
-from twinledger.twins.state_kinds import leaf_position
 
 PUMP, FLOW = TwinId("pump"), b"reported/flow"
 full = pytest.mark.full

@@ -19,8 +19,9 @@ from tests.support.proofs.stories import traffic
 from tests.support.servers.postgres import database_url, postgres  # noqa: F401 - fixtures
 from tests.support.twins import build
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.versions import buckets, checkpoints, pages, passing, storing
 from twinledger.mirror.database.versions.storing import ReplayedBlock
@@ -29,7 +30,6 @@ from twinledger.mirror.past import trees as past_trees
 from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.past.progress import no_progress
 from twinledger.mirror.past.replay.mending import mend
-from twinledger.twins.series.corrections import SampleChange
 
 METER = "dtmi:utility:Meter;1"
 MONTH = b"totals/plain/t/1970-01"

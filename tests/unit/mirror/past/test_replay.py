@@ -22,10 +22,10 @@ from tests.support.proofs.world import NAMES, World, founded
 from twinledger.client import operations as op
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
 from twinledger.consensus.changes import leave_joint, next_configuration
-from twinledger.consortium.configuration import load_configuration
-from twinledger.consortium.governance import proposals
-from twinledger.consortium.governance.changes import AdmitMember, Change
-from twinledger.ledger.errors import Code
+from twinledger.core.consortium.configuration import load_configuration
+from twinledger.core.consortium.governance import proposals
+from twinledger.core.consortium.governance.changes import AdmitMember, Change
+from twinledger.core.ledger.errors import Code
 from twinledger.mirror.database import roots
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database

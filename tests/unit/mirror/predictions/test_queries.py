@@ -10,13 +10,13 @@ from tests.support.mirror.story import refused
 from tests.support.servers.postgres import DATABASES, empty_database
 from tests.support.twins.predictions import anomaly, forecast
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.roles import Role
+from twinledger.core.predictions.form import PredictionInput, digest_of
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck
 from twinledger.mirror.reading.view import View
-from twinledger.predictions.form import PredictionInput, digest_of
-from twinledger.twins.access_rules import Permission
 
 GUEST = "maker/guest"
 KNOWN = [(1, 9.0), (2, 10.0)]

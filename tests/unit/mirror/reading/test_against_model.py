@@ -18,12 +18,13 @@ from tests.support.execution.chain import START_US
 from tests.unit.mirror.reading.world import READERS, TWINS, World, is_number, walk
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, origin_from_message
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import TwinId
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.queries.rebuilding import ByDeviceTime, Update
 from twinledger.mirror.database import schema
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import facets, history, operand_checks, overview, twins
@@ -31,7 +32,6 @@ from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, keys_of, parse_search
 from twinledger.mirror.reading.series import ranking, samples
 from twinledger.mirror.reading.sql import rights, selecting, sorting
-from twinledger.queries.rebuilding import ByDeviceTime, Update
 
 pytestmark = pytest.mark.slow
 

@@ -14,8 +14,8 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import DATABASES, empty_database
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.limits import DAY_US, MINUTE_US, SECOND_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.limits import DAY_US, MINUTE_US, SECOND_US
 from twinledger.mirror.reading.series import plots, ranking, samples, totals
 from twinledger.mirror.reading.view import View
 

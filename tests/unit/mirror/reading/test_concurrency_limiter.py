@@ -6,7 +6,7 @@ import time
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
 from twinledger.mirror.reading import concurrency_limiter
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 

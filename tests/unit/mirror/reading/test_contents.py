@@ -3,8 +3,8 @@
 from tests.support.execution.chain import MAKER, START_US, UTILITY
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import MemberName
 from twinledger.mirror.reading import contents, details, history
 from twinledger.mirror.reading.view import View
 

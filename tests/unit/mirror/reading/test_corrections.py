@@ -15,10 +15,13 @@ from tests.support.servers.postgres import empty_database
 from tests.support.twins.build import model, telemetry
 from tests.support.twins.predictions import forecast
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import HOUR_US, MINUTE_US
-from twinledger.ledger.roles import Role
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import HOUR_US, MINUTE_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.predictions.form import PredictionInput, digest_of
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
@@ -40,9 +43,6 @@ from twinledger.mirror.trials import replaying
 from twinledger.portal.explorer import vocabulary
 from twinledger.portal.explorer.pages import corrected
 from twinledger.portal.explorer.pages.acting import alarms
-from twinledger.predictions.form import PredictionInput, digest_of
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.series.corrections import SampleChange
 
 pytestmark = pytest.mark.slow
 

@@ -15,8 +15,8 @@ from tests.support.mirror.story import execute, pruned
 from tests.support.servers.postgres import empty_database
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.roles import Role
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database

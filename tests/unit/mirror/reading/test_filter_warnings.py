@@ -11,11 +11,12 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import DATABASES, empty_database
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations as op
+from twinledger.client.dtdl.parser import parse as parse_models
 from twinledger.client.records.twins import TracedTwin
-from twinledger.dtdl.parser import parse as parse_models
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Question, Scope
 from twinledger.mirror.reading import twins
@@ -23,7 +24,6 @@ from twinledger.mirror.reading.filtering.filters import parse
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.series import ranking
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Permission
 
 FAN, LATER, BLOWER = "dtmi:utility:Fan;1", "dtmi:utility:Fan;2", "dtmi:utility:Blower;1"
 STATUS = {

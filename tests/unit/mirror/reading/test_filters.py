@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.mirror.story import refused
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
 from twinledger.mirror.reading.filtering.filters import (
     Filter,
     Operator,

@@ -11,19 +11,19 @@ from tests.support.mirror.carried import handing
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.twins.build import model
 from twinledger.client import operations as op
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access import Ground
+from twinledger.core.twins.access_rules import Effect, FleetRule, Permission
+from twinledger.core.twins.fleets import fleet_of_twin
+from twinledger.core.twins.reading import find_twin
+from twinledger.core.twins.visibility import Visibility
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import driver_of
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access import Ground
-from twinledger.twins.access_rules import Effect, FleetRule, Permission
-from twinledger.twins.fleets import fleet_of_twin
-from twinledger.twins.reading import find_twin
-from twinledger.twins.visibility import Visibility
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 
 NOW_US = START_US + HOUR_US

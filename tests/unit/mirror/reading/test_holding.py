@@ -16,10 +16,10 @@ from tests.support.mirror.carried import BOTH, OTHER, Carried
 from tests.support.mirror.episodes import at
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.alarms import exposure
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.alarms.answers import AlarmFilter

@@ -12,10 +12,10 @@ from tests.support.ledger.refusals import refused
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.graphs import answers, maps
 from twinledger.mirror.reading import details, facets, history, twins
 from twinledger.mirror.reading.answers import Span

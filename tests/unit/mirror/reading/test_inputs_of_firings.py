@@ -10,12 +10,12 @@ from tests.support.execution.ruling import definition
 from tests.support.execution.second_edition_traffic import BODIES, SecondEditionTraffic
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client.wire import from_message
+from twinledger.core.twins.rules.expressions import RELATED
+from twinledger.core.twins.rules.printing import print_read
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.episodes.conditions import Condition
 from twinledger.mirror.reading.view import View
-from twinledger.twins.rules.expressions import RELATED
-from twinledger.twins.rules.printing import print_read
-from twinledger.twins.rules.well_formed import read_definition
 
 MORE = {
     "lasting": "when telemetry.t > 1 for 2s then raise e",

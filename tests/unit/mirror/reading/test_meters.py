@@ -11,8 +11,8 @@ from tests.support.execution.chain import START_US
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import DATABASES, empty_database
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.reading.series import ranking, samples
 from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.view import View

@@ -14,14 +14,14 @@ from tests.support.execution.chain import START_US, signer
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import refused
 from twinledger.client import operations
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress, Tracker
 from twinledger.mirror.reading import concurrency_limiter, twins
 from twinledger.mirror.reading.mirror import THREADS, Mirror
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Permission
 
 GUEST = "utility/guest"
 NO_LAKE = SimpleNamespace(folder=Path("nowhere/lake"))

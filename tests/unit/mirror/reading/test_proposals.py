@@ -5,10 +5,10 @@ from tests.support.execution.transactions import proposal_of
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.plant import ask
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.consortium.members import load_consortium
+from twinledger.core.consortium.governance.changes import ChangeRules, GrantNamespaces
+from twinledger.core.consortium.governance.plan import ground_of
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.consortium.members import load_consortium
 from twinledger.mirror.reading import consortium
 
 

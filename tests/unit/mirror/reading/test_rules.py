@@ -11,9 +11,10 @@ from tests.support.mirror.story import refused
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.client.records.receipts import Cursor
-from twinledger.ledger.errors import Code
-from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.database.checking import check
@@ -21,7 +22,6 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.reading import chain, history, rules
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Permission
 
 COLD = (
     "when telemetry.heat < limits.low then set limits = {'low': 0}"

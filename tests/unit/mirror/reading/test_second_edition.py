@@ -10,10 +10,12 @@ from tests.support.mirror.story import refused
 from tests.support.servers.postgres import empty_database
 from tests.support.twins.build import model
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror import bindings
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.approvals import queries as approvals
@@ -22,8 +24,6 @@ from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 
 ADMIN, GUEST, CLERK = "utility/admin", "maker/guest", "utility/clerk"

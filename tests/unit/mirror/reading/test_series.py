@@ -13,9 +13,9 @@ from tests.support.servers.postgres import DATABASES, empty_database
 from tests.support.twins.build import model, telemetry
 from tests.support.twins.predictions import forecast
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Unconverted

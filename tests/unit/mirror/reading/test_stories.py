@@ -16,14 +16,14 @@ from tests.support.servers.postgres import DATABASES, empty_database
 from tests.support.twins.build import model, prop, telemetry
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations
-from twinledger.client.records.chain import NodeStatus
 from twinledger.client.records.receipts import Cursor
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.roles import Role
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import chain, consortium, facets, history, overview, twins
@@ -32,7 +32,7 @@ from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.mirror.reading.series import ranking, samples
 from twinledger.mirror.reading.sql import sorting
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.system.node_status import NodeStatus
 from twinledger.v1 import operator_service_pb2
 from twinledger.v1.model_pb2 import LocalText
 

@@ -14,7 +14,7 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import DATABASES, empty_database
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.deriving.typed_values import fold, instant_of, number_of, typed
 from twinledger.mirror.reading import twins

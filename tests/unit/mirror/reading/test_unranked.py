@@ -11,7 +11,7 @@ from tests.support.servers.postgres import DATABASES, empty_database
 from tests.support.twins.build import model, telemetry
 from twinledger.client import Identity, Permission, Role
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.reading.answers import Ranking
 from twinledger.mirror.reading.filtering.filters import parse
 from twinledger.mirror.reading.series import ranking, unranked

@@ -14,21 +14,21 @@ from tests.support.execution.transactions import proposal_of, proposing
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations
 from twinledger.client.records.twins import origin_from_message
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.identities import find_identity
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
-from twinledger.ledger.names import IdentityName, TwinId
-from twinledger.ledger.roles import Role
+from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.identities import find_identity
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
+from twinledger.core.ledger.names import IdentityName, TwinId
+from twinledger.core.ledger.roles import Role
+from twinledger.core.queries.updates import updates_of
+from twinledger.core.twins import reading
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.operations.registry import read_operation
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.state_kinds import leaf_records, twin_content
+from twinledger.core.twins.visibility import Visibility
 from twinledger.mirror.reading.filtering.filters import Condition, Filter, keys_of
 from twinledger.mirror.reading.view import View
-from twinledger.queries.updates import updates_of
-from twinledger.twins import reading
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_kinds import leaf_records, twin_content
-from twinledger.twins.visibility import Visibility
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.operation_pb2 import Operation
 

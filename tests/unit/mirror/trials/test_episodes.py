@@ -9,13 +9,13 @@ from tests.support.execution.ruling import MODEL
 from tests.support.mirror.episodes import WARM, Watched, at
 from tests.support.twins.build import model, telemetry
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.episodes import readings
 from twinledger.mirror.reading.series import past_values
 from twinledger.mirror.trials import history
 from twinledger.mirror.trials.replaying import try_rule
-from twinledger.twins.access_rules import Permission
 
 OTHER, GUEST = "maker/admin", "maker/guest"
 SPELLS = [(0, 5.0), (5, 9.0), (10, 12.0), (15, 9.0), (20, 5.0), (25, 9.0), (27, 5.0), (60, 10.0)]

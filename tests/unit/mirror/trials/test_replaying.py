@@ -13,13 +13,13 @@ from tests.support.mirror.story import pruned, refused
 from tests.support.readings import READINGS
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials import checking, replaying
 from twinledger.mirror.trials.replaying import try_rule
-from twinledger.twins.access_rules import Permission
 
 PAST_US = 1_385_856_000_000_000
 """2013-12-01T00:00Z."""

@@ -11,15 +11,15 @@ from tests.support.mirror.correcting import FIRST_US, Correcting
 from tests.support.mirror.story import refused
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.rules.well_formed import read_definition
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials import replaying
 from twinledger.mirror.trials.replaying import try_rule
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.rules.well_formed import read_definition
-from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.model_pb2 import Model
 
 MINUTE_US = 60 * SECOND_US

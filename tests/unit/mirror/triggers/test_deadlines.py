@@ -3,11 +3,11 @@
 import pytest
 
 from tests.support.execution.ruling import definition
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.limits import DAY_US, SECOND_US
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.limits import DAY_US, SECOND_US
+from twinledger.core.twins.rules.deciding import Budget
+from twinledger.core.twins.rules.expressions import read_expression
 from twinledger.mirror.triggers.deadlines import next_change_us
-from twinledger.twins.rules.deciding import Budget
-from twinledger.twins.rules.expressions import read_expression
 
 MIDNIGHT_US = 20_000 * DAY_US
 DUE = Timestamp(MIDNIGHT_US + 600 * SECOND_US)

@@ -13,15 +13,15 @@ from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.lengths import seeds
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DEFAULT_LIMITS, SECOND_US
-from twinledger.ledger.transaction import Signer
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DEFAULT_LIMITS, SECOND_US
+from twinledger.core.ledger.transaction import Signer
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.rules.progress import find_fan_out
 from twinledger.mirror.triggers import finding
 from twinledger.mirror.triggers.finding import Finder
 from twinledger.mirror.triggers.schedule import Entry
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.rules.progress import find_fan_out
 
 pytestmark = pytest.mark.slow
 

@@ -16,11 +16,11 @@ from tests.support.ledger import wire
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.twins.build import model, prop, telemetry
+from twinledger.bulk.recognition import read_graph
+from twinledger.bulk.records import Loss, TwinEntry
 from twinledger.client import operations as op
-from twinledger.exchange.graphs.recognition import read_graph
-from twinledger.exchange.records import Loss, TwinEntry
-from twinledger.ledger.canonical import INT_MIN, Timestamp
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.canonical import INT_MIN, Timestamp
+from twinledger.core.ledger.errors import Code
 from twinledger.mirror.reading.view import Budget, View
 from twinledger.portal.aas import repository, shells
 from twinledger.portal.aas.forms import Content, Form

@@ -9,8 +9,8 @@ from typing import Any
 import pyarrow.parquet as pq
 import pytest
 
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.api.tables import Column, Csv, Kind, Parquet, time_columns
 
 VALUE = Column("value", Kind.VALUE, lambda item: item)

@@ -26,7 +26,8 @@ from tests.support.mirror.plant import (
 from tests.support.servers.postgres import empty_database
 from tests.support.twins.build import command, enum, model, obj, prop, telemetry
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.models.describing import own_parts
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.graphs import formats, maps, queries
 from twinledger.mirror.graphs.answers import Scope
@@ -39,7 +40,6 @@ from twinledger.portal.explorer import drawings, map_canvas, updates, vocabulary
 from twinledger.portal.explorer.pages import compare, models, sentences, twin, twins
 from twinledger.portal.explorer.pages.chain import signatures_text
 from twinledger.portal.explorer.vocabulary import PLAIN
-from twinledger.twins.models.describing import own_parts
 from twinledger.v1.model_pb2 import Model
 
 PACK, PACK_2, TRUCK, ODD = (f"dtmi:utility:{n}" for n in ("Pack;1", "Pack;2", "Truck;1", "Odd;1"))

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.alarms.answers import Spell
 from twinledger.mirror.alarms.backdrops import Backdrop
 from twinledger.mirror.reading.answers import Bucket, Chart, Page

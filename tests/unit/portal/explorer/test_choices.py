@@ -8,9 +8,9 @@ import pytest
 
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces
-from twinledger.inputs.zones import local_microseconds
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.consortium.governance.changes import ChangeRules, GrantNamespaces
+from twinledger.core.inputs.zones import local_microseconds
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN
 from twinledger.mirror.reading.view import View

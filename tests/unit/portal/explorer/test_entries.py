@@ -6,16 +6,16 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from tests.support.twins import build
+from twinledger.bulk.tables.mapping import TABLE_OPTIONS
 from twinledger.client import Code, LedgerError, Timestamp
-from twinledger.exchange.tables.mapping import TABLE_OPTIONS
-from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.twins.models.describing import own_parts
 from twinledger.portal.explorer.acting.uploads import plain_name
 from twinledger.portal.explorer.editing import import_options, shapes
 from twinledger.portal.explorer.editing.entries import ABSENT, Entry, Locale
 from twinledger.portal.explorer.editing.shapes import Shapes
 from twinledger.portal.explorer.pages.acting.work_orders import endings
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
-from twinledger.twins.models.describing import own_parts
 
 ENGLISH, GERMAN = Locale(UTC, True), Locale(ZoneInfo("Europe/Berlin"), False)
 

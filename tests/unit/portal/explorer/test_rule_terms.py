@@ -3,8 +3,8 @@
 from types import SimpleNamespace
 
 from twinledger.client import operations
+from twinledger.core.proofs.wording.catalogue import describe
 from twinledger.portal.explorer.acting.rule_terms import gist
-from twinledger.proofs.wording.catalogue import describe
 
 
 def test_a_rule_writes_despite_a_denial_only_while_it_applies():

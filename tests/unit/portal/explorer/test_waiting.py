@@ -12,9 +12,9 @@ from tests.support.mirror.plant import ask
 from tests.support.servers.postgres import empty_database
 from twinledger.client import Effect, Permission, Role, Timestamp
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import GrantNamespaces
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.consortium.governance.changes import GrantNamespaces
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.reading.view import View

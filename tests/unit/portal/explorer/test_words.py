@@ -4,15 +4,15 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from twinledger.client import LedgerError
-from twinledger.dtdl.units import units_by_type
-from twinledger.ledger.canonical import INT_MAX, Timestamp
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.core.inputs.dtdl_units import units_by_type
+from twinledger.core.ledger.canonical import INT_MAX, Timestamp
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.core.proofs.wording import units
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.portal.explorer import words
 from twinledger.portal.explorer.slider import round_step_us
 from twinledger.portal.explorer.vocabulary import PLAIN
-from twinledger.proofs.wording import units
 
 JUNE_2_2025_US = 1_748_822_400 * SECOND_US
 

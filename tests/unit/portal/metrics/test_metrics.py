@@ -14,9 +14,8 @@ import pytest
 from fastapi import FastAPI
 from prometheus_client.parser import text_string_to_metric_families
 
-from twinledger.client.records.chain import Growth, NodeRole, NodeStatus, PeerStatus
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.roles import Role
 from twinledger.mirror.following.progress import (
     EpisodesReport,
     OutputReport,
@@ -31,6 +30,7 @@ from twinledger.mirror.lake.report import LakeReport
 from twinledger.mirror.proofs.comparing import require_equal
 from twinledger.portal.metrics import serving
 from twinledger.portal.web.errors import answer_errors
+from twinledger.system.node_status import Growth, NodeRole, NodeStatus, PeerStatus
 
 OPERATIONS = Path(__file__).resolve().parents[4] / "docs" / "operations"
 ALERTS = OPERATIONS / "monitoring" / "alerts.yml"

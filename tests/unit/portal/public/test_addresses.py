@@ -4,9 +4,9 @@ from urllib.parse import quote
 
 import pytest
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.names import TwinId
 from twinledger.portal.public import addresses
 
 SECRET = bytes(range(32))

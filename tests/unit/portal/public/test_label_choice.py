@@ -13,10 +13,10 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.products import MODULE, PACK
 from twinledger.client import Role
 from twinledger.client import operations as op
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.dtdl.parser import parse
-from twinledger.ledger.limits import Limits
-from twinledger.ledger.transaction import Signer
+from twinledger.client.dtdl.parser import parse
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.transaction import Signer
 from twinledger.mirror.reading.view import View
 from twinledger.portal.public import settings
 from twinledger.portal.public.content import Blank, public_content

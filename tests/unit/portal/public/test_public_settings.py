@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.twins.records import TwinRecord
 from twinledger.portal.public import settings
 from twinledger.portal.public.settings import PartRelationship, Publication, PublicSettings
-from twinledger.twins.records import TwinRecord
 
 PACK = Publication(
     model="Pack", values=("reported/soh",), parts=(PartRelationship(name="contains"),)

@@ -19,7 +19,10 @@ from tests.support.execution.ruling import adopted, definition
 from tests.support.mirror import products
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.building.reads import parts_claim
+from twinledger.core.proofs.bundle import Bundle, GenesisAnchor, HeadProof
+from twinledger.core.proofs.claims import BlockProof
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.reading.view import View
@@ -27,9 +30,6 @@ from twinledger.portal.public import content, routes
 from twinledger.portal.public.editions import EDITION_US, TICKET_US, Editions
 from twinledger.portal.public.settings import Condition, PartRelationship, Publication
 from twinledger.portal.public.supervising import Freshness
-from twinledger.proofs.building.reads import parts_claim
-from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadProof
-from twinledger.proofs.claims import BlockProof
 
 BUNDLE_BYTES = 8_000
 """More than the genesis and the certificate of four members, which the stand-in leaves out."""

@@ -11,12 +11,12 @@ from tests.support.ledger.refusals import refused
 from tests.support.ledger.trees import MemoryHistory
 from tests.support.mirror.mirrored import Mirrored, certified
 from tests.support.reference.tlog_client import TlogClient, leaf_hash, root_of, tile_path
-from twinledger.ledger.errors import Code
-from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.heads.cosignature import log_line
-from twinledger.ledger.heads.note import encode_note
-from twinledger.ledger.keys import SigningKey
-from twinledger.ledger.trees.history_tree import root
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.heads.checkpoint import Checkpoint
+from twinledger.core.ledger.heads.cosignature import log_line
+from twinledger.core.ledger.heads.note import encode_note
+from twinledger.core.ledger.keys import SigningKey
+from twinledger.core.ledger.trees.history_tree import root
 from twinledger.mirror.database import schema, subtrees
 from twinledger.portal.tiles import Tile, answer, number_path
 

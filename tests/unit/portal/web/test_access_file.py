@@ -8,7 +8,7 @@ import threading
 
 from tests.support.cli.user import WITHIN_S, until
 from tests.support.ledger.refusals import refused
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
 from twinledger.portal import access_log
 from twinledger.portal.access_log import AccessLog, record
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.portal.web import operator_files
 from twinledger.portal.web.operator_files import secret_text, settings_text
 

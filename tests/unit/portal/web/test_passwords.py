@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.web import limits, logins
 from twinledger.portal.web.passwords import Passwords, browser_mark
 

@@ -1,4 +1,4 @@
-from twinledger.ledger.names import IdentityName
+from twinledger.core.ledger.names import IdentityName
 from twinledger.portal.web.principals import Principal
 from twinledger.portal.web.sessions import SESSIONS_OF_A_LOGIN_MAX, Sessions, key_of
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.support.cli.pages import OPERATIONS, blocks_of
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.web.sso.claims import LOGGED_LENGTH_MAX, needs_userinfo, person_of
 from twinledger.portal.web.sso.configuration import GOOGLE, Configuration, Taken
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.web import logins
 from twinledger.portal.web.public_url import PublicUrl
 from twinledger.portal.web.server import Port

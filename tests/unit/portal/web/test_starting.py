@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from tests.support.certificates.web_certificate import write_certificate
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.web import errors, logins
 from twinledger.portal.web.public_url import PublicUrl
 from twinledger.portal.web.server import Port

@@ -14,7 +14,7 @@ from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.receiving import Receiving, write_webhooks
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
 from twinledger.mirror.following.progress import Phase, Progress
 from twinledger.portal.webhooks.delivery import Courier
 from twinledger.portal.webhooks.runner import Surroundings

@@ -16,8 +16,9 @@ from tests.support.mirror.people import Mailbox
 from tests.support.mirror.receiving import Receiving, write_webhooks
 from tests.support.mirror.rig import restricted
 from twinledger.client import operations as op
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Effect
 from twinledger.mirror.database import episode_schema
 from twinledger.mirror.episodes import roster
 from twinledger.mirror.following.progress import Phase, Progress
@@ -26,7 +27,6 @@ from twinledger.portal.webhooks.delivery import Courier
 from twinledger.portal.webhooks.messenger import Messenger
 from twinledger.portal.webhooks.runner import Surroundings
 from twinledger.portal.webhooks.settings import read_hooks
-from twinledger.twins.access_rules import Effect
 
 pytestmark = pytest.mark.slow
 SPELL = [(0, 5.0), (5, 9.0), (10, 12.25), (20, 9.0), (25, 5.0)]

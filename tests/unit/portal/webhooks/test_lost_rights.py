@@ -7,11 +7,11 @@ import pytest
 from tests.support.execution.chain import MAKER, SECOND_US
 from tests.support.mirror.rig import restricted
 from twinledger.client import operations as op
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.mirror.database.schema import version_ranges
 from twinledger.portal.webhooks import cursors, lost_rights
-from twinledger.twins.access_rules import Effect, Permission
 
 pytestmark = pytest.mark.slow
 

@@ -12,7 +12,7 @@ from tests.support.certificates.web_certificate import write_certificate
 from tests.support.cli.commands import answer
 from tests.support.mirror.people import Chat, Mailbox
 from tests.support.mirror.receiving import Receiving, write_webhooks
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal import webhooks
 from twinledger.portal.webhooks import notes, services
 from twinledger.portal.webhooks.failures import Outcome

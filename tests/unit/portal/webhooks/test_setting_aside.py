@@ -9,7 +9,7 @@ from tests.support.cli.commands import invoke
 from tests.support.cli.user import User
 from tests.support.mirror.receiving import status
 from twinledger.client import operations as op
-from twinledger.ledger.catalogue.steps import Step
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.portal.webhooks import cursors, delivery, orders
 
 pytestmark = pytest.mark.slow

@@ -9,11 +9,11 @@ from tests.support.mirror.carried import handing, reporting
 from tests.support.mirror.receiving import status
 from tests.support.mirror.rig import restricted
 from twinledger.client import operations as op
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.approvals import find_approval
 from twinledger.portal.access_log import AccessLog
 from twinledger.portal.webhooks import delivery, events
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.approvals import find_approval
 
 pytestmark = pytest.mark.slow
 

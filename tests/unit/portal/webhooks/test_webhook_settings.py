@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.mirror.receiving import SECRET, write_webhooks
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.webhooks.settings import read_hooks
 
 URL = "https://erp.example/hook"

@@ -29,10 +29,10 @@ from twinledger.client.internal import writing
 from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import AskingTerms
 from twinledger.client.internal.writing import not_approvable, writer_of
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import to_json
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
 
 if TYPE_CHECKING:
     from twinledger.cli.shell.asking import rendering

@@ -13,12 +13,18 @@ from twinledger.cli.shell.rendering import LABEL_STAYS, print_differences
 from twinledger.client import ApprovalPreview, LedgerError, Operation
 from twinledger.client.internal.reading import possible_notices, without_notices
 from twinledger.client.internal.writing import RECOUNT_NEEDED, from_message
-from twinledger.ledger.escapes import twin_name
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.catalogue import describe
-from twinledger.proofs.wording.phrases import is_shortened, listing, name, plural, without_escapes
-from twinledger.twins.rules.printing import print_rule
+from twinledger.core.ledger.escapes import twin_name
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.catalogue import describe
+from twinledger.core.proofs.wording.phrases import (
+    is_shortened,
+    listing,
+    name,
+    plural,
+    without_escapes,
+)
+from twinledger.core.twins.rules.printing import print_rule
 from twinledger.v1.telemetry_pb2 import Record, RecountSamples
 from twinledger.v1.value_pb2 import Value
 

@@ -16,10 +16,10 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.packing import Cost, Room, total
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.client.sending.write_terms import Binding, KnownTerms
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName, member_of
-from twinledger.twins.operations.private_series import SERIES_MAX
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName, member_of
+from twinledger.core.twins.operations.private_series import SERIES_MAX
 from twinledger.v1.consortium_service_pb2 import ListIdentitiesRequest
 from twinledger.v1.private_series_pb2 import BindSeries
 

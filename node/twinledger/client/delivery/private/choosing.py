@@ -10,17 +10,17 @@ from typing import NamedTuple
 
 from twinledger.client.private_series.privacy import Privacy, audience
 from twinledger.client.sending.write_terms import Binding, SeriesTerms
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.content.reference import READERS_MAX
-from twinledger.ledger.errors import Code
-from twinledger.twins.private.collections import (
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.content.reference import READERS_MAX
+from twinledger.core.ledger.errors import Code
+from twinledger.core.twins.private.collections import (
     EVERY_MEMBER,
     collection_id,
     is_custodian,
     named_holders,
 )
-from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 
 
 class Fault(NamedTuple):

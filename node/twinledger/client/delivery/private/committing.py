@@ -20,9 +20,9 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
 from twinledger.client.sending.trusted import trusted_answers
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import MINUTE_US, SECOND_US
-from twinledger.segments.files import pack
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
+from twinledger.core.segments.files import pack
 from twinledger.v1.private_series_pb2 import CommitSegment
 from twinledger.v1.write_terms_pb2 import FindSegmentRequest, FindSegmentResponse
 

@@ -20,18 +20,18 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.guards import check_values
 from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms
 from twinledger.client.wire import to_message
-from twinledger.consortium.operations.kind import read_reason
-from twinledger.credentials.identity import Identity
-from twinledger.ledger.canonical import Timestamp, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.values import from_wire
-from twinledger.segments.leaves import Leaf, correction_note
-from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.private.keys import HOURS, KeyParts, split_key
-from twinledger.twins.series.corrections import SampleChange
-from twinledger.twins.series.totals import sample_bytes
+from twinledger.core.consortium.operations.kind import read_reason
+from twinledger.core.ledger.canonical import Timestamp, encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.values import from_wire
+from twinledger.core.segments.leaves import Leaf, correction_note
+from twinledger.core.twins.numbers import double_if_equal
+from twinledger.core.twins.private.collections import first_kept_day
+from twinledger.core.twins.private.keys import HOURS, KeyParts, split_key
+from twinledger.core.twins.series.corrections import SampleChange
+from twinledger.core.twins.series.totals import sample_bytes
+from twinledger.system.credentials.identity import Identity
 
 _NOTE_BYTES_MAX: Final = 8 << 20
 

@@ -30,9 +30,9 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.sending.trusted import require_private_series
 from twinledger.client.sending.write_terms import KnownTerms, Wanted, by_twin
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import member_of
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import member_of
 
 SendRuns: TypeAlias = Callable[[Sequence[Run], WritePlan, Iterator[float]], Awaitable[object]]
 """A ``committing.Send`` that also gets the samples of its transaction."""

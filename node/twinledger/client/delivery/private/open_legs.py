@@ -14,9 +14,9 @@ from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.sorting import Refusal, picked
 from twinledger.client.sending.trusted import trusted_answers
 from twinledger.client.sending.write_terms import Binding, KnownTerms
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.v1 import write_terms_pb2 as pb
 
 _ASKED_MAX: Final = 1_000

@@ -13,7 +13,7 @@ from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.path_checks import new_name_refusal, private_names
 from twinledger.client.sending.plain_values import SERIES
 from twinledger.client.sending.write_terms import KnownTerms, by_twin
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 
 _REMEMBERED_MAX: Final = 200_000
 

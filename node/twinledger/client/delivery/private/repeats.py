@@ -13,8 +13,8 @@ from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples
 from twinledger.client.sending.plain_values import SERIES
 from twinledger.client.series_reads import SeriesReader
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, suppress_codes
 
 
 @asynccontextmanager

@@ -18,8 +18,8 @@ from twinledger.client.samples import Samples
 from twinledger.client.sending.guards import check_samples
 from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.client.wire import to_message
-from twinledger.ledger import names
-from twinledger.ledger.values import from_wire
+from twinledger.core.ledger import names
+from twinledger.core.ledger.values import from_wire
 from twinledger.v1.private_series_pb2 import CommitSegment
 
 

@@ -17,18 +17,18 @@ from twinledger.client.delivery.private.choosing import ERASED, Chooser, Fault, 
 from twinledger.client.private_series.privacy import audience
 from twinledger.client.samples import checked_samples
 from twinledger.client.sending.write_terms import Binding, KnownTerms, SeriesTerms
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.segments.leaves import NUMBER_TYPES, Leaf
-from twinledger.segments.scans import surely_ascends, types_of
-from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.operations.telemetry import checked_sample_size
-from twinledger.twins.private.keys import HOURS, TWIN_SHIFT, KeyParts
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
-from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.segments.leaves import NUMBER_TYPES, Leaf
+from twinledger.core.segments.scans import surely_ascends, types_of
+from twinledger.core.twins.numbers import double_if_equal
+from twinledger.core.twins.operations.telemetry import checked_sample_size
+from twinledger.core.twins.private.keys import HOURS, TWIN_SHIFT, KeyParts
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 
 WEIGHT_MAX: Final = 500_000
 """So many numbers fit every limit of a segment, however badly they compress."""

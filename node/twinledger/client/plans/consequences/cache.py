@@ -12,13 +12,13 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
-from twinledger.consortium.members import CONSORTIUM_KEY
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.untrusted import from_node
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.core.consortium.members import CONSORTIUM_KEY
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.untrusted import from_node
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.model_pb2 import Model
 
@@ -26,16 +26,16 @@ if TYPE_CHECKING:
     from twinledger.client.plans.consequences import rulebook
     from twinledger.client.reading import model_records, twin_rules
     from twinledger.client.records import rules as rule_records
-    from twinledger.twins.rules import definitions as rule_definitions
-    from twinledger.twins.rules import expressions, well_formed
+    from twinledger.core.twins.rules import definitions as rule_definitions
+    from twinledger.core.twins.rules import expressions, well_formed
 else:
     rulebook = deferred("twinledger.client.plans.consequences.rulebook")
     model_records = deferred("twinledger.client.reading.model_records")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
     rule_records = deferred("twinledger.client.records.rules")
-    rule_definitions = deferred("twinledger.twins.rules.definitions")
-    expressions = deferred("twinledger.twins.rules.expressions")
-    well_formed = deferred("twinledger.twins.rules.well_formed")
+    rule_definitions = deferred("twinledger.core.twins.rules.definitions")
+    expressions = deferred("twinledger.core.twins.rules.expressions")
+    well_formed = deferred("twinledger.core.twins.rules.well_formed")
 
 UNCHECKED: Final = "NOT_CHECKED"
 """The code of a note that a read failed, or a search was cut."""

@@ -7,15 +7,15 @@ from typing import Final
 from twinledger.client.plans.consequences.cache import RuleCache, first_few, harmless
 from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.records.rules import RuleRecord
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import LedgerError
-from twinledger.rule_text.model_types import TwinModel
-from twinledger.twins.rules.deciding import Budget, holds
-from twinledger.twins.rules.definitions import Definition, overlap
-from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING, Meter, evaluate
-from twinledger.twins.rules.expressions import BEFORE, own_paths, read_expression
-from twinledger.twins.rules.printing import print_read, print_relationship
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.client.rule_text.model_types import TwinModel
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.twins.rules.deciding import Budget, holds
+from twinledger.core.twins.rules.definitions import Definition, overlap
+from twinledger.core.twins.rules.evaluating import MAX_STEPS, MISSING, Meter, evaluate
+from twinledger.core.twins.rules.expressions import BEFORE, own_paths, read_expression
+from twinledger.core.twins.rules.printing import print_read, print_relationship
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import Assignment, RuleAction
 
 _EXAMINED_MAX: Final = 32

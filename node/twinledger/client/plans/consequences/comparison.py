@@ -13,16 +13,16 @@ from twinledger.client.plans.consequences.rulebook import Standing
 from twinledger.client.plans.consequences.terms import kept_content, kept_series
 from twinledger.client.reading.best_effort import some
 from twinledger.client.records.rules import RuleVersion
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.json_form import to_json
-from twinledger.proofs.wording.phrases import listing
-from twinledger.rule_text.coverage import same_effect
-from twinledger.twins.access_rules import Effect, FleetRule, PolicyPath, Subject, in_force
-from twinledger.twins.fleets import fleet_name
-from twinledger.twins.policy import NO_POLICY
-from twinledger.twins.rules.deciding import NOTICE_MIGRATED, NOTICE_UNRELATED, acting_identity
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.client.rule_text.coverage import same_effect
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.proofs.wording.phrases import listing
+from twinledger.core.twins.access_rules import Effect, FleetRule, PolicyPath, Subject, in_force
+from twinledger.core.twins.fleets import fleet_name
+from twinledger.core.twins.policy import NO_POLICY
+from twinledger.core.twins.rules.deciding import NOTICE_MIGRATED, NOTICE_UNRELATED, acting_identity
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 _NEEDS_GRANTS: Final = "RULE_NEEDS_GRANTS"

@@ -12,16 +12,16 @@ from twinledger.client.plans.consequences.rule_rights import Links
 from twinledger.client.plans.consequences.rulebook import Rulebook, Standing
 from twinledger.client.plans.order import changed_twin
 from twinledger.client.wire import batch_values, from_message
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.ledger.names import MemberName
-from twinledger.twins.access import Access
-from twinledger.twins.access_rules import Subject, read_effect, read_rule, read_sign_off
-from twinledger.twins.content.records import Content
-from twinledger.twins.fleets import fleet_name
-from twinledger.twins.numbers import add
-from twinledger.twins.operations.exposure import path_of
-from twinledger.twins.policy import NO_POLICY, Policy
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.twins.access import Access
+from twinledger.core.twins.access_rules import Subject, read_effect, read_rule, read_sign_off
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.fleets import fleet_name
+from twinledger.core.twins.numbers import add
+from twinledger.core.twins.operations.exposure import path_of
+from twinledger.core.twins.policy import NO_POLICY, Policy
 
 _WRITES: Final = ("create_twin", "update_twin", "record")
 

@@ -9,7 +9,7 @@ from functools import cache, partial, reduce
 from operator import or_
 from typing import Final
 
-from twinledger import rule_text
+from twinledger.client import rule_text
 from twinledger.client.plans.consequences import rule_rights
 from twinledger.client.plans.consequences.cache import harmless, read_along
 from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState
@@ -20,22 +20,22 @@ from twinledger.client.plans.consequences.needed_parties import (
 )
 from twinledger.client.reading.best_effort import some
 from twinledger.client.records.rules import RuleVersion
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.roles import Role
-from twinledger.rule_text.coverage import left_out, omission
-from twinledger.rule_text.model_types import TwinModel
-from twinledger.twins.access import Access, signed_enough
-from twinledger.twins.access_rules import Permission, in_force
-from twinledger.twins.rules.deciding import Budget, acting_identity, entry_at, leaf_keys
-from twinledger.twins.rules.definitions import ActionKind, overlap
-from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING, EvaluationError
-from twinledger.twins.rules.expressions import RELATED, related_path
-from twinledger.twins.rules.moments import at_rest
-from twinledger.twins.rules.printing import print_rule
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.client.rule_text.coverage import left_out, omission
+from twinledger.client.rule_text.model_types import TwinModel
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access import Access, signed_enough
+from twinledger.core.twins.access_rules import Permission, in_force
+from twinledger.core.twins.rules.deciding import Budget, acting_identity, entry_at, leaf_keys
+from twinledger.core.twins.rules.definitions import ActionKind, overlap
+from twinledger.core.twins.rules.evaluating import MAX_STEPS, MISSING, EvaluationError
+from twinledger.core.twins.rules.expressions import RELATED, related_path
+from twinledger.core.twins.rules.moments import at_rest
+from twinledger.core.twins.rules.printing import print_rule
+from twinledger.core.twins.rules.well_formed import read_definition
 
 LACKS_RIGHT: Final = "RULE_LACKS_RIGHT"
 _NO_TARGET: Final = "RULE_LACKS_TARGET"

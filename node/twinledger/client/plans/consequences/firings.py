@@ -8,11 +8,11 @@ from twinledger.client.plans.consequences.cache import RuleCache, harmless
 from twinledger.client.reading import twin_rules
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind, Firing
-from twinledger.proofs.wording.phrases import plural
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.receipt import UNKNOWN_DURATION, EventKind, Firing
+from twinledger.core.proofs.wording.phrases import plural
 
 _RULES_AGE_SECONDS: Final = 1.0
 _TWINS_READ_MAX: Final = 8

@@ -17,18 +17,23 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.single_node import read_consortium, read_proposals
-from twinledger.client.records.chain import NodeStatus
 from twinledger.consensus import NodeId
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governance.changes import AdmitMember, Change, ChangeRules, RemoveMember
-from twinledger.consortium.governance.plan import Plan, Quorums
-from twinledger.consortium.governance.proposals import Status
-from twinledger.consortium.members import Consortium
-from twinledger.consortium.nodes import NodeCertificate
-from twinledger.inputs.findings import Finding, findings
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName, is_address
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.governance.changes import (
+    AdmitMember,
+    Change,
+    ChangeRules,
+    RemoveMember,
+)
+from twinledger.core.consortium.governance.plan import Plan, Quorums
+from twinledger.core.consortium.governance.proposals import Status
+from twinledger.core.consortium.members import Consortium
+from twinledger.core.consortium.nodes import NodeCertificate
+from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import MemberName, is_address
+from twinledger.system.node_status import NodeStatus
 
 if TYPE_CHECKING:
     from twinledger.client import node_addresses, operated_node

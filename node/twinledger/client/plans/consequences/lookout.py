@@ -10,19 +10,19 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import STREAM_AGE_SECONDS, UNCHECKED, RuleCache
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.receipt import EventKind
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.system.rpc import RETRYABLE
 from twinledger.v1.access_pb2 import EFFECT_REVOKE, PERMISSION_WRITE
 from twinledger.v1.rule_pb2 import AcceptRule
 

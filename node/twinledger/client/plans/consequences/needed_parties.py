@@ -22,14 +22,14 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.ledger.names import MemberName
-from twinledger.twins.access import READ_ALL
-from twinledger.twins.access_rules import SignOff, Subject, in_force, read_sign_off
-from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.twins.access import READ_ALL
+from twinledger.core.twins.access_rules import SignOff, Subject, in_force, read_sign_off
+from twinledger.core.twins.approvals import ApprovalRecord, ApprovalStatus
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest, ListTwinsResponse
 

@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.records.rules import RuleRecord
-from twinledger.inputs.findings import Finding
-from twinledger.twins.rules.definitions import overlap
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.twins.rules.definitions import overlap
 
 _TWINS_READ_MAX: Final = 32
 """How many twins one transaction may cause to be read."""

@@ -9,9 +9,9 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import UNCHECKED, harmless
 from twinledger.client.plans.consequences.needed_parties import open_approvals
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.proofs.wording.phrases import listing
-from twinledger.twins.approvals import ApprovalRecord
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.proofs.wording.phrases import listing
+from twinledger.core.twins.approvals import ApprovalRecord
 from twinledger.v1 import consortium_service_pb2 as pb
 
 _TWINS_MAX: Final = 50

@@ -11,17 +11,17 @@ from twinledger.client.plans.consequences.rule_rights import access_of
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.access import TwinPolicy
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.roles import Role
-from twinledger.twins.access import CUSTODY_FILES
-from twinledger.twins.access_rules import Effect, Permission, Subject
-from twinledger.twins.content.rights import member_of_reader
-from twinledger.twins.private.collections import is_custodian
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access import CUSTODY_FILES
+from twinledger.core.twins.access_rules import Effect, Permission, Subject
+from twinledger.core.twins.content.rights import member_of_reader
+from twinledger.core.twins.private.collections import is_custodian
 
 _CODE: Final = "READER_LEFT_OUT"
 _NO_POLICY: Final = (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.IDENTITY_NOT_FOUND)

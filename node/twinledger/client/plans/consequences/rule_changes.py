@@ -8,12 +8,12 @@ from twinledger.client.plans.consequences.cache import RuleCache, harmless
 from twinledger.client.plans.consequences.excerpt import Excerpt
 from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.records.rules import RuleRecord
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.proofs.wording.phrases import listing
-from twinledger.rule_text import InvalidRule
-from twinledger.rule_text.coverage import same_effect
+from twinledger.client.rule_text import InvalidRule
+from twinledger.client.rule_text.coverage import same_effect
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.proofs.wording.phrases import listing
 
 
 async def remarks(

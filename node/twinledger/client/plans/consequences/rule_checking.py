@@ -3,19 +3,19 @@
 import asyncio
 from collections.abc import Collection, Iterable
 
-from twinledger import rule_text
+from twinledger.client import rule_text
 from twinledger.client.plans.consequences.cache import all_rules
 from twinledger.client.plans.consequences.rule_rights import sampled_twins
 from twinledger.client.reading.model_records import resolve
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleRecord
-from twinledger.inputs.findings import Finding
-from twinledger.rule_text import Checked
-from twinledger.rule_text.parser import SECOND
-from twinledger.rule_text.problems import Problem
-from twinledger.twins.models.naming import ModelNames
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.client.rule_text import Checked
+from twinledger.client.rule_text.parser import SECOND
+from twinledger.client.rule_text.problems import Problem
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.twins.models.naming import ModelNames
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
 

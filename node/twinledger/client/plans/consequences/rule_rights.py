@@ -12,19 +12,25 @@ from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.twins import Twin
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.names import MemberName
-from twinledger.twins.access import Access
-from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, FleetRule, Permission
-from twinledger.twins.models.family import family
-from twinledger.twins.policy import NO_POLICY, Policy
-from twinledger.twins.rules.deciding import acting_identity
-from twinledger.twins.rules.definitions import ActionKind
-from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
-from twinledger.twins.rules.protection import Contract, is_granted
-from twinledger.twins.rules.well_formed import read_definition
-from twinledger.twins.tallies import maker_of
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.twins.access import Access
+from twinledger.core.twins.access_rules import (
+    COMMANDS,
+    EVENTS,
+    RELATIONSHIPS,
+    FleetRule,
+    Permission,
+)
+from twinledger.core.twins.models.family import family
+from twinledger.core.twins.policy import NO_POLICY, Policy
+from twinledger.core.twins.rules.deciding import acting_identity
+from twinledger.core.twins.rules.definitions import ActionKind
+from twinledger.core.twins.rules.expressions import RELATED, own_paths, related_path
+from twinledger.core.twins.rules.protection import Contract, is_granted
+from twinledger.core.twins.rules.well_formed import read_definition
+from twinledger.core.twins.tallies import maker_of
 from twinledger.v1.rule_pb2 import RuleDefinition
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 

@@ -6,15 +6,15 @@ from typing import Final, NamedTuple
 
 from twinledger.client.operations import Operation
 from twinledger.client.records.rules import RuleRecord, RuleVersion
-from twinledger.ledger.transaction import TransactionId
-from twinledger.twins.fleets import fleet_name
-from twinledger.twins.models import read_model
-from twinledger.twins.models.family import family
-from twinledger.twins.records import Origin
-from twinledger.twins.rules.binding import goes_along, with_followed
-from twinledger.twins.rules.definitions import Terms
-from twinledger.twins.rules.records import version_name
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.ledger.transaction import TransactionId
+from twinledger.core.twins.fleets import fleet_name
+from twinledger.core.twins.models import read_model
+from twinledger.core.twins.models.family import family
+from twinledger.core.twins.records import Origin
+from twinledger.core.twins.rules.binding import goes_along, with_followed
+from twinledger.core.twins.rules.definitions import Terms
+from twinledger.core.twins.rules.records import version_name
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
 
 _NO_ORIGIN: Final = Origin(TransactionId(b""), (), None, 0, 0, 0)

@@ -15,13 +15,13 @@ from twinledger.client.plans.consequences.rule_rights import sampled_ids
 from twinledger.client.plans.order import changed_twin
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import some
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.queries.trace import Direction
-from twinledger.twins.fleets import fleet_name
-from twinledger.twins.models import read_model
-from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.queries.trace import Direction
+from twinledger.core.twins.fleets import fleet_name
+from twinledger.core.twins.models import read_model
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.rule_pb2 import DisableRule, RuleDefinition
 

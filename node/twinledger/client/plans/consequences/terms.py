@@ -4,12 +4,12 @@ from collections.abc import Iterator, Sequence
 
 from twinledger.client.plans.consequences.cache import harmless
 from twinledger.client.reading.best_effort import some
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.proofs.wording.phrases import listing
-from twinledger.rule_text.explaining import protection_sentences
-from twinledger.twins.content.records import Content
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.client.rule_text.explaining import protection_sentences
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.core.proofs.wording.phrases import listing
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 

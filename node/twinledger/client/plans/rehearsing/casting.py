@@ -16,12 +16,12 @@ from twinledger.client.plans.rehearsing.stand_in import Binding, Leaves, Scene, 
 from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.records.rules import RuleVersion
 from twinledger.client.records.twins import Twin, TwinSummary
-from twinledger.inputs.fitting import ResolvedModel
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.queries.trace import MAX_TWINS, Direction
-from twinledger.twins.models import read_model
-from twinledger.twins.rules.definitions import ActionKind, Definition
-from twinledger.twins.rules.well_formed import read_definition
+from twinledger.core.inputs.fitting import ResolvedModel
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.queries.trace import MAX_TWINS, Direction
+from twinledger.core.twins.models import read_model
+from twinledger.core.twins.rules.definitions import ActionKind, Definition
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
 
 Resolve = Callable[[str], Awaitable[ResolvedModel | None]]

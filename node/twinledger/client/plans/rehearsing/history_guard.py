@@ -7,7 +7,6 @@ from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
@@ -15,24 +14,25 @@ from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.consent import OLD_US, current_consent
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.deferred import deferred
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.system.rpc import RETRYABLE
 
 if TYPE_CHECKING:
     from twinledger.client.plans.rehearsing import casting, stand_in, tally
     from twinledger.client.plans.rehearsing import rehearsal as rehearsal_module
     from twinledger.client.records import rules as rule_records
-    from twinledger.twins.rules import expressions, old_data, well_formed
+    from twinledger.core.twins.rules import expressions, old_data, well_formed
 else:
     rule_records = deferred("twinledger.client.records.rules")
     casting = deferred("twinledger.client.plans.rehearsing.casting")
     rehearsal_module = deferred("twinledger.client.plans.rehearsing.rehearsal")
     stand_in = deferred("twinledger.client.plans.rehearsing.stand_in")
     tally = deferred("twinledger.client.plans.rehearsing.tally")
-    expressions = deferred("twinledger.twins.rules.expressions")
-    old_data = deferred("twinledger.twins.rules.old_data")
-    well_formed = deferred("twinledger.twins.rules.well_formed")
+    expressions = deferred("twinledger.core.twins.rules.expressions")
+    old_data = deferred("twinledger.core.twins.rules.old_data")
+    well_formed = deferred("twinledger.core.twins.rules.well_formed")
 
 _RULES_AGE_SECONDS: Final = 1.0
 """For so long, a stream of old samples is compared with the rules that were read last."""

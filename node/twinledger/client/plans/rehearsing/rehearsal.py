@@ -22,15 +22,15 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleFirings
 from twinledger.client.records.twins import sample_changes
 from twinledger.client.wire import from_message
-from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.receipt import EventKind
-from twinledger.twins.change import Detail
-from twinledger.twins.operations.exposure import path_of
-from twinledger.twins.rules.evaluating import MISSING
-from twinledger.twins.rules.moments import NO_TIME
+from twinledger.core.inputs.fitting import ResolvedModel, Slot
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.change import Detail
+from twinledger.core.twins.operations.exposure import path_of
+from twinledger.core.twins.rules.evaluating import MISSING
+from twinledger.core.twins.rules.moments import NO_TIME
 from twinledger.v1.operation_pb2 import PropertyChange
 from twinledger.v1.telemetry_pb2 import CorrectSamples
 

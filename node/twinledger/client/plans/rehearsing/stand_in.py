@@ -12,18 +12,18 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client.records.twins import Twin
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.twins.rules import old_data
-from twinledger.twins.rules.deciding import Budget, Read, entry_at, holds, leaf_keys
-from twinledger.twins.rules.definitions import ActionKind, Definition, RuleKind, overlap
-from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import HAS, RELATED, Node, own_paths, related_path
-from twinledger.twins.rules.moments import NO_TIME, at_rest
-from twinledger.twins.rules.old_data import NEWS, Age
-from twinledger.twins.rules.operands import Failure
-from twinledger.twins.rules.progress import Run, Watch
-from twinledger.twins.rules.support import Reading, find_support
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.twins.rules import old_data
+from twinledger.core.twins.rules.deciding import Budget, Read, entry_at, holds, leaf_keys
+from twinledger.core.twins.rules.definitions import ActionKind, Definition, RuleKind, overlap
+from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.core.twins.rules.expressions import HAS, RELATED, Node, own_paths, related_path
+from twinledger.core.twins.rules.moments import NO_TIME, at_rest
+from twinledger.core.twins.rules.old_data import NEWS, Age
+from twinledger.core.twins.rules.operands import Failure
+from twinledger.core.twins.rules.progress import Run, Watch
+from twinledger.core.twins.rules.support import Reading, find_support
 
 SERIES: Final = "telemetry/"
 HIDDEN: Final = object()

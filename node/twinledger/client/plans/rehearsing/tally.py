@@ -6,11 +6,11 @@ from typing import Final
 from twinledger.client.plans.rehearsing.stand_in import Binding
 from twinledger.client.reading.best_effort import some
 from twinledger.client.records.rules import RuleFirings
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
-from twinledger.proofs.wording.phrases import listing, plural
-from twinledger.twins.rules.definitions import ActionKind, Definition
-from twinledger.twins.rules.old_data import commands
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.wording.phrases import listing, plural
+from twinledger.core.twins.rules.definitions import ActionKind, Definition
+from twinledger.core.twins.rules.old_data import commands
 
 _DESIRED: Final = "desired/"
 _NAMED_MAX: Final = 3

@@ -17,18 +17,18 @@ from twinledger.client.plans.rehearsing.stand_in import (
     is_read,
     is_silent,
 )
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.twins.change import Detail
-from twinledger.twins.rules import old_data
-from twinledger.twins.rules.deciding import Read, dead_time_is_over, is_true
-from twinledger.twins.rules.definitions import Second
-from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import own_paths
-from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
-from twinledger.twins.rules.old_data import NO_DEBT
-from twinledger.twins.rules.progress import Watch
-from twinledger.twins.rules.support import Reading
-from twinledger.twins.rules.watching import Watcher
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.twins.change import Detail
+from twinledger.core.twins.rules import old_data
+from twinledger.core.twins.rules.deciding import Read, dead_time_is_over, is_true
+from twinledger.core.twins.rules.definitions import Second
+from twinledger.core.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.core.twins.rules.expressions import own_paths
+from twinledger.core.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
+from twinledger.core.twins.rules.old_data import NO_DEBT
+from twinledger.core.twins.rules.progress import Watch
+from twinledger.core.twins.rules.support import Reading
+from twinledger.core.twins.rules.watching import Watcher
 
 
 def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:

@@ -11,12 +11,12 @@ from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.samples import Samples
-from twinledger.inputs.findings import findings
-from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.series.gaps import ABSENCES, Gap, merged, refuse_figures, refuse_missing
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.series.corrections import Correction
-from twinledger.twins.series.range_totals import Totals, combined
+from twinledger.core.inputs.findings import findings
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.series.gaps import ABSENCES, Gap, merged, refuse_figures, refuse_missing
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.series.corrections import Correction
+from twinledger.core.twins.series.range_totals import Totals, combined
 
 _WARNINGS_MAX: Final = 5
 

@@ -9,20 +9,20 @@ from twinledger.client.private_series.reading.pages import page_request, require
 from twinledger.client.proofs import Question
 from twinledger.client.reading.verified_reads import VerifiedReads
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DAY_US
-from twinledger.proofs.bundle import decode_claim
-from twinledger.proofs.checking.reads import checked_values
-from twinledger.proofs.claims import StateClaim
-from twinledger.proofs.series.excerpts import evident_refusal
-from twinledger.proofs.series.gaps import Gap, GapKind
-from twinledger.proofs.series.scope import Scope
-from twinledger.segments.leaves import Leaf
-from twinledger.twins.private.bindings import PrivateSeries, twin_number_key
-from twinledger.twins.private.days import SegmentEntry
-from twinledger.twins.private.keys import ALL_HOURS, split_key
-from twinledger.twins.series.totals import CALENDAR_END_US
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.proofs.bundle import decode_claim
+from twinledger.core.proofs.checking.reads import checked_values
+from twinledger.core.proofs.claims import StateClaim
+from twinledger.core.proofs.series.excerpts import evident_refusal
+from twinledger.core.proofs.series.gaps import Gap, GapKind
+from twinledger.core.proofs.series.scope import Scope
+from twinledger.core.segments.leaves import Leaf
+from twinledger.core.twins.private.bindings import PrivateSeries, twin_number_key
+from twinledger.core.twins.private.days import SegmentEntry
+from twinledger.core.twins.private.keys import ALL_HOURS, split_key
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.v1.segment_service_pb2 import Omitted
 
 _KINDS: Final = {Code.CONTENT_UNAVAILABLE: GapKind.MISSING, Code.SERIES_ERASED: GapKind.EXPIRED}

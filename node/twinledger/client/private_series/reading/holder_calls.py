@@ -5,14 +5,14 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
-from twinledger.client.connection.failures import NO_ANSWER
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.holders import Holders, Patience
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.private.bindings import SeriesBinding
-from twinledger.twins.private.collections import is_holder
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.private.bindings import SeriesBinding
+from twinledger.core.twins.private.collections import is_holder
+from twinledger.system.rpc import NO_ANSWER
 
 UNREADABLE: Final = (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED)
 TOO_LARGE: Final = (Code.PROOF_TOO_LARGE, Code.ANSWER_TOO_LARGE)

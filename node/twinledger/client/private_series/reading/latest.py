@@ -20,14 +20,14 @@ from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.proven_records import transactions_of
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.twins import LatestSample, Twin, TwinUpdate
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.proofs.series.gaps import GapKind, merged
-from twinledger.segments.tree import Excerpt
-from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding, narrowed
-from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.private.days import SegmentEntry
-from twinledger.twins.private.keys import split_key
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs.series.gaps import GapKind, merged
+from twinledger.core.segments.tree import Excerpt
+from twinledger.core.twins.private.bindings import PrivateSeries, SeriesBinding, narrowed
+from twinledger.core.twins.private.collections import first_kept_day
+from twinledger.core.twins.private.days import SegmentEntry
+from twinledger.core.twins.private.keys import split_key
 from twinledger.v1 import segment_service_pb2 as pb
 
 _OUTAGE_SECONDS = 8.0

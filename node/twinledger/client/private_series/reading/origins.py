@@ -6,11 +6,11 @@ from typing import Final
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.private_series.reading.pages import require
-from twinledger.ledger.limits import DAY_US
-from twinledger.proofs.series.result import ProvenSample
-from twinledger.twins.private.bindings import PrivateSeries
-from twinledger.twins.private.days import SegmentEntry
-from twinledger.twins.records import Origin
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.proofs.series.result import ProvenSample
+from twinledger.core.twins.private.bindings import PrivateSeries
+from twinledger.core.twins.private.days import SegmentEntry
+from twinledger.core.twins.records import Origin
 from twinledger.v1.segment_service_pb2 import ListSegmentsRequest
 
 _KEPT_MAX: Final = 100_000

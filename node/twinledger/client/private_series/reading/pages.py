@@ -15,20 +15,20 @@ from twinledger.client.private_series.reading.holder_calls import (
 )
 from twinledger.client.proofs import Question, answers
 from twinledger.client.reading.verified_reads import VerifiedReads
-from twinledger.credentials.channels import ANSWER_BYTES_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.limits import HOUR_US
-from twinledger.proofs.bundle import decode_claim
-from twinledger.proofs.checking.series import read_series
-from twinledger.proofs.checking.several_series import SeveralSeries, read_several, records_in
-from twinledger.proofs.claims import DayProof, SegmentProof, SeriesClaim
-from twinledger.proofs.series.gaps import Gap, GapKind, merged
-from twinledger.proofs.series.result import ProvenSeries
-from twinledger.proofs.series.scope import Scope
-from twinledger.twins.private.bindings import PrivateSeries, SeriesBinding, narrowed
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.heads.checkpoint import Checkpoint
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.bundle import decode_claim
+from twinledger.core.proofs.checking.series import read_series
+from twinledger.core.proofs.checking.several_series import SeveralSeries, read_several, records_in
+from twinledger.core.proofs.claims import DayProof, SegmentProof, SeriesClaim
+from twinledger.core.proofs.series.gaps import Gap, GapKind, merged
+from twinledger.core.proofs.series.result import ProvenSeries
+from twinledger.core.proofs.series.scope import Scope
+from twinledger.core.twins.private.bindings import PrivateSeries, SeriesBinding, narrowed
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.system.credentials.channels import ANSWER_BYTES_MAX
 
 _PAGE_BYTES_MAX: Final = 1 << 30
 """All pieces of a page are in memory together."""

@@ -7,9 +7,9 @@ from twinledger.client.private_series.reading.answers import warn_of_gaps
 from twinledger.client.private_series.reading.holder_calls import HolderCalls
 from twinledger.client.private_series.reading.pages import keep_own_word
 from twinledger.client.proofs import Proof, Question
-from twinledger.proofs.series.gaps import GapKind
-from twinledger.proofs.series.result import ProvenSeries
-from twinledger.twins.private.collections import EVERY_MEMBER
+from twinledger.core.proofs.series.gaps import GapKind
+from twinledger.core.proofs.series.result import ProvenSeries
+from twinledger.core.twins.private.collections import EVERY_MEMBER
 
 
 async def from_holders(

@@ -23,12 +23,12 @@ from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.samples import Samples, batch_message, cut_into_batches
-from twinledger.proofs.series.gaps import Gap, GapKind, merged
-from twinledger.segments.tree import Excerpt
-from twinledger.twins.private.bindings import PrivateSeries
-from twinledger.twins.private.collections import EVERY_MEMBER
-from twinledger.twins.private.keys import HOURS, key_range, slot_of, split_key
-from twinledger.twins.series.corrections import Correction
+from twinledger.core.proofs.series.gaps import Gap, GapKind, merged
+from twinledger.core.segments.tree import Excerpt
+from twinledger.core.twins.private.bindings import PrivateSeries
+from twinledger.core.twins.private.collections import EVERY_MEMBER
+from twinledger.core.twins.private.keys import HOURS, key_range, slot_of, split_key
+from twinledger.core.twins.series.corrections import Correction
 from twinledger.v1 import segment_service_pb2 as pb
 
 _KNOWN_SERIES_MAX: Final = 200_000

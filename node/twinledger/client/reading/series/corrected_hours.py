@@ -10,14 +10,14 @@ from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.client.reading.series.filled_hours import STRIDE_US, hour_of
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import TwinId
-from twinledger.twins.series.corrections import Correction, correction_key
-from twinledger.twins.series.range_totals import Totals, covering_keys, of_periods
-from twinledger.twins.series.rollup import parts_of
-from twinledger.twins.series.totals import TotalsKey, periods_at, sample_bytes
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.series.corrections import Correction, correction_key
+from twinledger.core.twins.series.range_totals import Totals, covering_keys, of_periods
+from twinledger.core.twins.series.rollup import parts_of
+from twinledger.core.twins.series.totals import TotalsKey, periods_at, sample_bytes
 
 SeriesHour: TypeAlias = tuple[str, int]
 """A series, and the first microsecond of an hour."""

@@ -14,10 +14,10 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.twins.series.range_totals import Totals, check_range, covering_keys
-from twinledger.twins.series.rollup import parts_of
-from twinledger.twins.series.totals import TotalsKey, periods_at
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.series.range_totals import Totals, check_range, covering_keys
+from twinledger.core.twins.series.rollup import parts_of
+from twinledger.core.twins.series.totals import TotalsKey, periods_at
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 STRIDE_US: Final = 10_000 * DAY_US

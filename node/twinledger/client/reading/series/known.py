@@ -8,10 +8,10 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.model_records import with_needed
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.inputs.fitting import ResolvedModel
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import DAY_US
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.core.inputs.fitting import ResolvedModel
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 
 _NAMED_MAX: Final = 5
 

@@ -11,7 +11,6 @@ from dataclasses import replace
 from itertools import compress
 from typing import Any
 
-from twinledger.arguments.forms import Time
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.series.corrected_hours import (
@@ -23,15 +22,16 @@ from twinledger.client.reading.series.filled_hours import filled_hours, hour_of
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PAGE_SIZE, batch_values
-from twinledger.inputs.times import stated_microseconds
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.domains import ZERO_HASH
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.limits import HOUR_US
-from twinledger.twins.series.corrections import Correction, Corrector
-from twinledger.twins.series.range_totals import Totals
-from twinledger.twins.series.totals import CALENDAR_END_US, chain_samples, hour_text
+from twinledger.core.inputs.times import stated_microseconds
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.domains import ZERO_HASH
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.twins.series.corrections import Correction, Corrector
+from twinledger.core.twins.series.range_totals import Totals
+from twinledger.core.twins.series.totals import CALENDAR_END_US, chain_samples, hour_text
+from twinledger.system.arguments.forms import Time
 from twinledger.v1 import telemetry_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 

@@ -2,11 +2,17 @@
 
 from collections.abc import Iterable
 
-from twinledger.ledger.json_form import operation_json
-from twinledger.ledger.receipt import APPROVAL_KINDS, EventKind, Receipt, Refusal, stored_detail
+from twinledger.core.ledger.json_form import operation_json
+from twinledger.core.ledger.receipt import (
+    APPROVAL_KINDS,
+    EventKind,
+    Receipt,
+    Refusal,
+    stored_detail,
+)
+from twinledger.core.twins.approvals import Answer, ApprovalRecord
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import json_text, storable
-from twinledger.twins.approvals import Answer, ApprovalRecord
 
 
 def approval(key: Values, raw: bytes) -> list[Values]:

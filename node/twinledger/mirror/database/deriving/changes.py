@@ -11,10 +11,17 @@ and its row has no value. `stored_changes` fills in the newest values from the s
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import split_leaf
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.state import split_leaf
+from twinledger.core.twins import numbers, state_keys
+from twinledger.core.twins.models import CompiledModel
+from twinledger.core.twins.operations.lifecycle import Change, CreateTwin, RetireTwin, UpdateTwin
+from twinledger.core.twins.operations.migration import MigrateTwin
+from twinledger.core.twins.operations.policy import TransferTwin
+from twinledger.core.twins.operations.relationships import Relate, Unrelate
+from twinledger.core.twins.records import PROPERTY_FORM, Action, Origin
 from twinledger.mirror.database.deriving.history_rows import Update
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import (
@@ -24,13 +31,6 @@ from twinledger.mirror.database.values import (
     origin_columns,
     value_of,
 )
-from twinledger.twins import numbers, state_keys
-from twinledger.twins.models import CompiledModel
-from twinledger.twins.operations.lifecycle import Change, CreateTwin, RetireTwin, UpdateTwin
-from twinledger.twins.operations.migration import MigrateTwin
-from twinledger.twins.operations.policy import TransferTwin
-from twinledger.twins.operations.relationships import Relate, Unrelate
-from twinledger.twins.records import PROPERTY_FORM, Action, Origin
 
 Writes: TypeAlias = Mapping[bytes, bytes | None]
 

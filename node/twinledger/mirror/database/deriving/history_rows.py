@@ -4,20 +4,20 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.ledger.names import is_rule_version
-from twinledger.ledger.receipt import EventKind, Receipt, Refusal, firings, stored_detail
-from twinledger.ledger.trees.merkle import EMPTY_ROOT
-from twinledger.ledger.values import from_wire
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import WIDEST_LIMITS
+from twinledger.core.ledger.names import is_rule_version
+from twinledger.core.ledger.receipt import EventKind, Receipt, Refusal, firings, stored_detail
+from twinledger.core.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.core.ledger.values import from_wire
+from twinledger.core.twins.effects import applied_operations
+from twinledger.core.twins.operations.registry import observed_at_us, read_operation
+from twinledger.core.twins.operations.telemetry import Record
+from twinledger.core.twins.rules.records import split_version_name
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import NO_VALUE, columns, sample_columns, storable
-from twinledger.twins.effects import applied_operations
-from twinledger.twins.operations.registry import observed_at_us, read_operation
-from twinledger.twins.operations.telemetry import Record
-from twinledger.twins.rules.records import split_version_name
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 

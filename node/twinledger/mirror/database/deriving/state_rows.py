@@ -11,30 +11,30 @@ from typing import Final
 
 from sqlalchemy import Table
 
-from twinledger.consortium.governance.plan import change_value
-from twinledger.consortium.governance.proposals import PROPOSALS, Proposal
-from twinledger.consortium.identities import IDENTITIES, IdentityRecord
-from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
-from twinledger.consortium.storing import DEAD_MEMBERS, decode_dead_member
-from twinledger.ledger import names
-from twinledger.ledger.json_form import record_to_json, to_json
-from twinledger.ledger.limits import HOUR_US, PATH_DEPTH_MAX
-from twinledger.ledger.names import IdentityName, TwinId
-from twinledger.ledger.state import decode_leaf, last_of_leaf, split_leaf
-from twinledger.mirror.database import schema
-from twinledger.mirror.database.deriving import approval_rows
-from twinledger.mirror.database.deriving.typed_values import typed_rows
-from twinledger.mirror.database.schema import Values
-from twinledger.mirror.database.values import NO_VALUE, columns, json_text, origin_columns, storable
-from twinledger.twins import custody
-from twinledger.twins.access_rules import RELATIONSHIPS as RELATIONSHIP_PATHS
-from twinledger.twins.access_rules import AnyRule, Permission
-from twinledger.twins.approvals import APPROVALS
-from twinledger.twins.content.records import CONTENTS, Content
-from twinledger.twins.fleets import FLEETS, decode_fleet, fleet_rules
-from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
-from twinledger.twins.policy import POLICIES, Policy
-from twinledger.twins.records import (
+from twinledger.core.consortium.governance.plan import change_value
+from twinledger.core.consortium.governance.proposals import PROPOSALS, Proposal
+from twinledger.core.consortium.identities import IDENTITIES, IdentityRecord
+from twinledger.core.consortium.members import CONSORTIUM_KEY, Consortium
+from twinledger.core.consortium.storing import DEAD_MEMBERS, decode_dead_member
+from twinledger.core.ledger import names
+from twinledger.core.ledger.json_form import record_to_json, to_json
+from twinledger.core.ledger.limits import HOUR_US, PATH_DEPTH_MAX
+from twinledger.core.ledger.names import IdentityName, TwinId
+from twinledger.core.ledger.state import decode_leaf, last_of_leaf, split_leaf
+from twinledger.core.twins import custody
+from twinledger.core.twins.access_rules import RELATIONSHIPS as RELATIONSHIP_PATHS
+from twinledger.core.twins.access_rules import AnyRule, Permission
+from twinledger.core.twins.approvals import APPROVALS
+from twinledger.core.twins.content.records import CONTENTS, Content
+from twinledger.core.twins.fleets import FLEETS, decode_fleet, fleet_rules
+from twinledger.core.twins.models.records import (
+    COMPILED_MODELS,
+    MODELS,
+    ModelRecord,
+    decode_compiled,
+)
+from twinledger.core.twins.policy import POLICIES, Policy
+from twinledger.core.twins.records import (
     PROPERTY_FORM,
     SERIES_FORM,
     Origin,
@@ -42,15 +42,20 @@ from twinledger.twins.records import (
     relationship_origin,
     relationship_properties,
 )
-from twinledger.twins.rules import binding, progress
-from twinledger.twins.rules import records as rule_records
-from twinledger.twins.rules.definitions import RuleKind
-from twinledger.twins.rules.expressions import RELATED, related_path
-from twinledger.twins.rules.printing import print_rule
-from twinledger.twins.series.adding import read_fields
-from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_hour_record_key
-from twinledger.twins.series.totals import TOTALS, Period
-from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
+from twinledger.core.twins.rules import binding, progress
+from twinledger.core.twins.rules import records as rule_records
+from twinledger.core.twins.rules.definitions import RuleKind
+from twinledger.core.twins.rules.expressions import RELATED, related_path
+from twinledger.core.twins.rules.printing import print_rule
+from twinledger.core.twins.series.adding import read_fields
+from twinledger.core.twins.series.corrections import CORRECTIONS, Correction, split_hour_record_key
+from twinledger.core.twins.series.totals import TOTALS, Period
+from twinledger.core.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.deriving import approval_rows
+from twinledger.mirror.database.deriving.typed_values import typed_rows
+from twinledger.mirror.database.schema import Values
+from twinledger.mirror.database.values import NO_VALUE, columns, json_text, origin_columns, storable
 
 _LATER_HOURS: Final = {f"T{hour:02}": hour * HOUR_US for hour in range(1, 24)}
 _PERIODS: Final = {len("2026-12"): "month", len("2026-12-24"): "day", len("2026-12-24T18"): "hour"}

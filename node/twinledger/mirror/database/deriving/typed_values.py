@@ -14,7 +14,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import INT_MIN, CanonicalValue, Timestamp
+from twinledger.core.ledger.canonical import INT_MIN, CanonicalValue, Timestamp
 from twinledger.mirror.database.schema import TEXT_PREFIX, Values
 from twinledger.mirror.database.values import TYPE_NAMES, storable
 

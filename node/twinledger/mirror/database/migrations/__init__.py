@@ -10,8 +10,8 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.files.migration import Format, Migration, Progress
 from twinledger.mirror.database.migrations import v7, v8, v9, v10, v11, v12, v13, v14, v15, v16
+from twinledger.system.files.migration import Format, Migration, Progress
 
 _PREVIOUS: Final = 15
 

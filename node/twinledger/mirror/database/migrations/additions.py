@@ -10,8 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection, exc, text
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
 
 _DETAIL_LENGTH_MAX: Final = 1_000
 _HAS_DEPENDENTS: Final = "2BP01"

@@ -6,7 +6,7 @@ from typing import Final
 
 from sqlalchemy import Connection, text
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.mirror.database.deriving.state_rows import projections_of
 from twinledger.mirror.database.migrations.additions import is_sqlite
 from twinledger.mirror.database.schema import Values

@@ -8,10 +8,10 @@ from typing import Final
 
 from sqlalchemy import Connection
 
+from twinledger.core.twins.approvals import APPROVALS
+from twinledger.core.twins.custody import CUSTODY, ENTRIES
 from twinledger.mirror.database.migrations import additions, filling
 from twinledger.mirror.database.views import replace_view
-from twinledger.twins.approvals import APPROVALS
-from twinledger.twins.custody import CUSTODY, ENTRIES
 
 _TABLES: Final = {
     "custody": """twin_id {name} NOT NULL, custodian {name} NOT NULL, since_us BIGINT NOT NULL,

@@ -7,8 +7,8 @@ from typing import Final
 
 from sqlalchemy import Connection, text
 
+from twinledger.core.twins.rules.records import VERSIONS
 from twinledger.mirror.database.migrations import filling
-from twinledger.twins.rules.records import VERSIONS
 
 _UPDATE: Final = "UPDATE rule_versions SET text = :text WHERE rule = :rule AND version = :version"
 

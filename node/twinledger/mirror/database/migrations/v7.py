@@ -5,7 +5,6 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.files.migration import Progress
 from twinledger.mirror.database.migrations import additions
 from twinledger.mirror.database.migrations.v7_series_ids import give_series_ids
 from twinledger.mirror.database.migrations.v7_typed_values import (
@@ -13,6 +12,7 @@ from twinledger.mirror.database.migrations.v7_typed_values import (
     fill_typed_values,
 )
 from twinledger.mirror.database.views import replace_view
+from twinledger.system.files.migration import Progress
 
 _ROWS: Final = """SELECT sample_count,
     (SELECT count(*) FROM properties) + (SELECT count(*) FROM series) FROM mirror"""

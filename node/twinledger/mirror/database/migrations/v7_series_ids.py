@@ -8,7 +8,7 @@ from typing import Final
 
 from sqlalchemy import Connection, text
 
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.untrusted import printable
 from twinledger.mirror.database.migrations import additions
 from twinledger.mirror.database.migrations.additions import run
 

@@ -5,10 +5,10 @@ from typing import Final
 
 from sqlalchemy import Connection
 
+from twinledger.core.twins.state_keys import PROPERTIES, TELEMETRY
 from twinledger.mirror.database.migrations import additions, filling
 from twinledger.mirror.database.migrations.additions import is_sqlite, run
 from twinledger.mirror.database.views import replace_view
-from twinledger.twins.state_keys import PROPERTIES, TELEMETRY
 
 _TABLE: Final = """CREATE TABLE typed_values (twin_id {name} NOT NULL, "key" {name} NOT NULL,
     field {name} NOT NULL, position INTEGER NOT NULL, sort_key {name} NOT NULL,

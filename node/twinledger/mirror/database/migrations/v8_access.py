@@ -4,9 +4,9 @@ from typing import Final
 
 from sqlalchemy import Connection
 
+from twinledger.core.twins.models.records import COMPILED_MODELS
+from twinledger.core.twins.policy import POLICIES
 from twinledger.mirror.database.migrations import additions, filling
-from twinledger.twins.models.records import COMPILED_MODELS
-from twinledger.twins.policy import POLICIES
 
 _TABLES: Final = {
     "sign_offs": """twin_id {name} NOT NULL, path {name} NOT NULL, administers BOOLEAN NOT NULL,

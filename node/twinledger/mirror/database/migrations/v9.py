@@ -13,12 +13,12 @@ from typing import Any, Final
 from google.protobuf.message import DecodeError
 from sqlalchemy import Connection, Row, text
 
-from twinledger.files.migration import Progress
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.mirror.database.deriving.history_rows import alarms_in
 from twinledger.mirror.database.migrations import additions, filling
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.views import replace_view
+from twinledger.system.files.migration import Progress
 
 _EVENTS_AT_ONCE: Final = 2_000
 _ORIGIN: Final = """authors {name} NOT NULL, observed_at_us BIGINT, block_time_us BIGINT NOT NULL,

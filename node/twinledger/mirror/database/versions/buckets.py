@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.trees.state_proof import MAX_DEPTH, StateProof
-from twinledger.ledger.trees.state_prover import proof_ending_in
-from twinledger.ledger.trees.state_tree import Change
-from twinledger.ledger.trees.state_tree_page import (
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.trees.state_proof import MAX_DEPTH, StateProof
+from twinledger.core.ledger.trees.state_prover import proof_ending_in
+from twinledger.core.ledger.trees.state_tree import Change
+from twinledger.core.ledger.trees.state_tree_page import (
     EMPTY,
     INNER_SIZE,
     LEAF_SIZE,
@@ -26,7 +26,7 @@ from twinledger.ledger.trees.state_tree_page import (
     Subtree,
     node_hash,
 )
-from twinledger.ledger.trees.subtrees import Changes, number_of
+from twinledger.core.ledger.trees.subtrees import Changes, number_of
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.failures import typed_errors
 from twinledger.mirror.database.roots import SCRATCH_NAME

@@ -12,11 +12,11 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.state_tree import Change, PageWriter, state_change
-from twinledger.ledger.trees.state_tree_page import (
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.trees.state_tree import Change, PageWriter, state_change
+from twinledger.core.ledger.trees.state_tree_page import (
     EMPTY,
     EMPTY_PAGE,
     HEIGHT_SIZE,
@@ -26,6 +26,10 @@ from twinledger.ledger.trees.state_tree_page import (
     page_key,
     path_of,
 )
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.state_keys import TWINS
+from twinledger.core.twins.state_kinds import leaf_position, twin_leaf
+from twinledger.core.twins.tree import leaf_change, leaf_deletion
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.database.failures import typed_errors
@@ -35,10 +39,6 @@ from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_HEIGHTS, covered_ranges, gaps
 from twinledger.mirror.database.versions.passing import Passing, last_passing
 from twinledger.mirror.database.versions.summaries import summaries, unpack_keys
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.state_keys import TWINS
-from twinledger.twins.state_kinds import leaf_position, twin_leaf
-from twinledger.twins.tree import leaf_change, leaf_deletion
 
 _CHANGES_AT_ONCE: Final = 5_000
 _UNREADABLE: Final = ("?", b"", b"")

@@ -18,7 +18,9 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, func, select
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.twins.series.totals import TOTALS
+from twinledger.core.twins.state_keys import TELEMETRY
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.versions import lookups
 from twinledger.mirror.database.versions.derivation import Derivation
@@ -35,8 +37,6 @@ from twinledger.mirror.database.versions.summaries import (
     summaries,
     unpack_keys,
 )
-from twinledger.twins.series.totals import TOTALS
-from twinledger.twins.state_keys import TELEMETRY
 
 EFFORT_MIN: Final = 20_000
 EFFORT_MAX: Final = 1_000_000

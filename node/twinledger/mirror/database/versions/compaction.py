@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from sqlalchemy import Connection, func, select
 
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.database.deriving.changes import Writes

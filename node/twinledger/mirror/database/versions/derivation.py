@@ -9,7 +9,12 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.models import CompiledModel
+from twinledger.core.twins.models.records import load_model
+from twinledger.core.twins.records import TwinRecord
+from twinledger.core.twins.series.recordings import Records, record_of
+from twinledger.core.twins.state_keys import twin_key
 from twinledger.mirror.database.versions.lookups import RowState, first_rows, pages_of, versions_at
 from twinledger.mirror.database.versions.passing import Passing
 from twinledger.mirror.database.versions.recordings import (
@@ -18,11 +23,6 @@ from twinledger.mirror.database.versions.recordings import (
     summaries_of_twin,
 )
 from twinledger.mirror.database.versions.summaries import Summary, summaries
-from twinledger.twins.models import CompiledModel
-from twinledger.twins.models.records import load_model
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.series.recordings import Records, record_of
-from twinledger.twins.state_keys import twin_key
 
 _MODELS_KEPT: Final = 64
 

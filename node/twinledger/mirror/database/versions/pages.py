@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, delete, func, select, true
 
-from twinledger.ledger.trees.state_proof import MAX_DEPTH
-from twinledger.ledger.trees.state_tree_page import INNER_SIZE, LEVELS, WIDTH
-from twinledger.ledger.trees.subtrees import (
+from twinledger.core.ledger.trees.state_proof import MAX_DEPTH
+from twinledger.core.ledger.trees.state_tree_page import INNER_SIZE, LEVELS, WIDTH
+from twinledger.core.ledger.trees.subtrees import (
     Changes,
     Slots,
     changed_pages,

@@ -9,13 +9,13 @@ from typing import Final
 from google.protobuf.message import DecodeError
 from sqlalchemy import Connection
 
-from twinledger.ledger.domains import ZERO_HASH
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.domains import ZERO_HASH
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.series.recordings import Recording, Source
 from twinledger.mirror.database.failures import is_database_failure
 from twinledger.mirror.database.versions.lookups import PAGE_KEYS, query_rows
 from twinledger.mirror.database.versions.summaries import RECORDED, Summary, summaries
-from twinledger.twins.series.recordings import Recording, Source
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 _UPDATES: Final = """

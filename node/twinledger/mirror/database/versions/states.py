@@ -6,12 +6,12 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.state_keys import TWINS
 from twinledger.mirror.database.versions.derivation import Derivation
 from twinledger.mirror.database.versions.lookups import RowState
 from twinledger.mirror.database.versions.passing import last_passing
 from twinledger.mirror.database.versions.summaries import PASSING
-from twinledger.twins.state_keys import TWINS
 
 _TWINS_KEPT: Final = 64
 

@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import BigInteger, Connection, delete, insert, literal, select, update
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
 from twinledger.mirror.database import bulk, subtrees
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.deriving.changes import Writes

@@ -7,16 +7,16 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.domains import ZERO_HASH
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId, is_rule_version
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.ledger.domains import ZERO_HASH
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import TwinId, is_rule_version
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.records import SeriesSpan, TwinRecord
+from twinledger.core.twins.series.totals import TOTALS, PeriodRecord
+from twinledger.core.twins.state_keys import TELEMETRY, TWINS, twin_key
+from twinledger.core.twins.state_kinds import TABLE
 from twinledger.mirror.database.deriving.changes import Writes
 from twinledger.mirror.database.versions.lookups import PAGE_KEYS, query_rows
-from twinledger.twins.records import SeriesSpan, TwinRecord
-from twinledger.twins.series.totals import TOTALS, PeriodRecord
-from twinledger.twins.state_keys import TELEMETRY, TWINS, twin_key
-from twinledger.twins.state_kinds import TABLE
 
 OUTSIDE_STATE_TREE: Final = tuple(sorted(kind.prefix for kind in TABLE.leaf_kinds))
 """The prefixes of the records that are leaves of a twin's tree."""

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, delete, select, update
 
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.trees.state_tree import Change, state_change
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.trees.state_tree import Change, state_change
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.roots import scratch_database
 from twinledger.mirror.database.versions import checkpoints, lookups

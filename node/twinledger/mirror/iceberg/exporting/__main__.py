@@ -12,7 +12,7 @@ from typing import Any, Final, NoReturn
 
 import pyarrow as pa
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.mirror.children import socket_to_mirror
 from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database

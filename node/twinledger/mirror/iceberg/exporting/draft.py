@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.database import lake_index, schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import FILES, PUBLIC, Commit, LakeFile, LakeState

@@ -6,10 +6,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from twinledger.files import platform
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import SECOND_US
-from twinledger.ledger.names import MemberName
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import SECOND_US
+from twinledger.core.ledger.names import MemberName
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import PRIVATE, PUBLIC, Commit, LakeState, read_state
 from twinledger.mirror.iceberg import ownership
@@ -22,6 +21,7 @@ from twinledger.mirror.iceberg.stores import MARKER_FOLDER, open_store
 from twinledger.mirror.lake.copies import LakeLink, Purge
 from twinledger.mirror.lake.keeping.work import without_values
 from twinledger.mirror.lake.manifest import FOLDER_NAME, lake_errors
+from twinledger.system.files import platform
 
 _SURVEY_US: Final = 600 * SECOND_US
 

@@ -5,10 +5,10 @@ from collections import defaultdict
 from contextlib import AbstractContextManager, closing
 from typing import Final, NamedTuple
 
-from twinledger.files import paths
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.names import MemberName
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.twins.private.collections import COLLECTIONS, Collection, is_holder
 from twinledger.mirror.database.lake_index import LakeFile, day_folder
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.iceberg import files
@@ -18,7 +18,7 @@ from twinledger.mirror.iceberg.private_rows import Names, PrivateRows, private_r
 from twinledger.mirror.lake.copies import Purge, erasure_mark
 from twinledger.mirror.lake.manifest import FOLDER_NAME, Manifest, lake_errors
 from twinledger.mirror.lake.report import read_report
-from twinledger.twins.private.collections import COLLECTIONS, Collection, is_holder
+from twinledger.system.files import paths
 
 _BATCH_BYTES: Final = 32 << 20
 _BATCH_ROWS: Final = 8 << 20

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import pyarrow as pa
 
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.database.lake_index import PUBLIC_CORRECTIONS, PUBLIC_SAMPLES, LakeFile
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.iceberg import files, public_rows

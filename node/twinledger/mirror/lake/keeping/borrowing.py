@@ -7,10 +7,15 @@ from typing import Final
 
 import pyarrow as pa
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import member_of
-from twinledger.ledger.state import StateView
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import member_of
+from twinledger.core.ledger.state import StateView
+from twinledger.core.segments.judge import Judge
+from twinledger.core.segments.leaves import Leaf, Omission, SealedCorrection, bad_segment
+from twinledger.core.twins.private.bindings import find_binding
+from twinledger.core.twins.private.days import Seal
+from twinledger.core.twins.private.keys import HOURS, MISSING_KEY, PART_MASK, key_range, slot_of
 from twinledger.mirror.lake.keeping import figures, loans, rows
 from twinledger.mirror.lake.keeping.intake import (
     CALLS_MAX,
@@ -24,11 +29,6 @@ from twinledger.mirror.lake.keeping.seal_files import SealCopy, by_segment, fetc
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Kind
 from twinledger.mirror.lake.statements import among
-from twinledger.segments.judge import Judge
-from twinledger.segments.leaves import Leaf, Omission, SealedCorrection, bad_segment
-from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.days import Seal
-from twinledger.twins.private.keys import HOURS, MISSING_KEY, PART_MASK, key_range, slot_of
 
 _FOREIGN_WAIT_US: Final = HOUR_US
 _ENTRIES_CACHED: Final = 1 << 14

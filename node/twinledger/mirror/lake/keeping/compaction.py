@@ -3,7 +3,7 @@
 from collections import defaultdict
 from typing import Final
 
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.lake.keeping import figures
 from twinledger.mirror.lake.keeping.store import runs_of
 from twinledger.mirror.lake.keeping.work import Work

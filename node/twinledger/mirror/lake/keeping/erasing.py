@@ -6,13 +6,13 @@ from contextlib import contextmanager
 
 import pyarrow as pa
 
+from twinledger.core.twins.private.collections import first_kept_day
+from twinledger.core.twins.private.keys import PART_MASK
 from twinledger.mirror.lake.keeping import figures
 from twinledger.mirror.lake.keeping.rows import ints, pc
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, File, Kind
 from twinledger.mirror.lake.statements import among
-from twinledger.twins.private.collections import first_kept_day
-from twinledger.twins.private.keys import PART_MASK
 
 
 def erase_hidden(work: Work, *, may_pause: bool = True) -> None:

@@ -9,16 +9,16 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from typing import Any, Final
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.private.bindings import find_binding
+from twinledger.core.twins.private.keys import SERIES_SHIFT
+from twinledger.core.twins.series.totals import sample_bytes
 from twinledger.mirror.database.values import sample_of, value_of
 from twinledger.mirror.lake.keeping.rows import ORDER, table_of
 from twinledger.mirror.lake.keeping.store import Store
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import OF_DAY, DayId, File, Kind
 from twinledger.mirror.lake.statements import TARGET, among, corrected, summed, widest
-from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.keys import SERIES_SHIFT
-from twinledger.twins.series.totals import sample_bytes
 
 SPANS: Final = (16, 256)
 """The days of wider totals. With them, the latest values of ten years are in about 30 files."""

@@ -15,20 +15,20 @@ from typing import Final
 
 import pyarrow as pa
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US, SECOND_US
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.ledger.names import member_of
+from twinledger.core.segments.files import SegmentFile
+from twinledger.core.segments.judge import Judge
+from twinledger.core.segments.leaves import Leaf, Omission
+from twinledger.core.segments.merging import as_sealed
+from twinledger.core.twins.private.days import SegmentEntry
+from twinledger.core.twins.private.keys import slot_of
 from twinledger.mirror.lake.keeping import figures, rows
 from twinledger.mirror.lake.keeping.work import WAIT_SECONDS, Work, without_values
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, SUMMARIZED, DayId, Kind
 from twinledger.mirror.lake.node_calls import NodeCalls
-from twinledger.segments.files import SegmentFile
-from twinledger.segments.judge import Judge
-from twinledger.segments.leaves import Leaf, Omission
-from twinledger.segments.merging import as_sealed
-from twinledger.twins.private.days import SegmentEntry
-from twinledger.twins.private.keys import slot_of
 
 OMISSIONS_MAX: Final = 500_000
 """A day's further omissions are summarized, and then it cannot be sealed."""

@@ -6,10 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from twinledger.files import paths
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, SECOND_US
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, SECOND_US
+from twinledger.core.ledger.names import IdentityName, member_of
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.lake_index import read_state
 from twinledger.mirror.lake.copies import LINK_FILE, Purge, erased_episodes, erasure_mark
@@ -24,6 +23,7 @@ from twinledger.mirror.lake.manifest import DayId
 from twinledger.mirror.lake.messages import News, SealRequest
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.mirror.lake.report import LakeReport, read_report
+from twinledger.system.files import paths
 
 _TURN_SECONDS: Final = 0.3
 """How long other work may keep new segments waiting."""

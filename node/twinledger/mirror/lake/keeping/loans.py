@@ -10,18 +10,18 @@ from typing import Final
 
 import pyarrow as pa
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.segments.leaves import Omission
+from twinledger.core.twins.private.days import Seal
+from twinledger.core.twins.private.keys import HOURS, PART_MASK, key_range
 from twinledger.mirror.lake.keeping import erasing
 from twinledger.mirror.lake.keeping.intake import Intake, Ranges, is_hidden, retry_later
 from twinledger.mirror.lake.keeping.rows import ints, pc
 from twinledger.mirror.lake.keeping.seal_files import by_segment, fetched
 from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, UNDONE, DayId, Loan
-from twinledger.segments.leaves import Omission
-from twinledger.twins.private.days import Seal
-from twinledger.twins.private.keys import HOURS, PART_MASK, key_range
 
 _OF_LOAN: Final = f"{OF_DAY} AND seal = ? AND root = ?"
 _SPANS: Final = (

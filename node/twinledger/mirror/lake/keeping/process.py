@@ -10,7 +10,6 @@ from typing import Any, Final, NoReturn
 
 import pyarrow as pa
 
-from twinledger.files import platform
 from twinledger.mirror.children import socket_to_mirror
 from twinledger.mirror.clock import LedgerClock
 from twinledger.mirror.database.connecting import Database
@@ -18,6 +17,7 @@ from twinledger.mirror.lake.keeping.keeper import Keeper
 from twinledger.mirror.lake.keeping.work import without_values
 from twinledger.mirror.lake.manifest import lake_errors
 from twinledger.mirror.lake.messages import LENGTH_BYTES, Call, News, Start, framed, unframed
+from twinledger.system.files import platform
 
 _IDLE_SECONDS: Final = 1.0
 _REST_SECONDS: Final = 0.05

@@ -9,7 +9,7 @@ answers have a gap there, and no seal is disputed for it.
 from collections import Counter
 from typing import Final
 
-from twinledger.ledger.limits import MINUTE_US
+from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.mirror.lake.holding import series_quota_bytes
 from twinledger.mirror.lake.manifest import OF_DAY, DayId, Manifest
 

@@ -10,9 +10,14 @@ from typing import Final
 
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.state import StateView
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.state import StateView
+from twinledger.core.segments.leaves import Omission
+from twinledger.core.twins.private.bindings import find_binding
+from twinledger.core.twins.private.days import SegmentEntry, find_day
+from twinledger.core.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, key_range, slot_of
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.lake.keeping import erasing, loans
@@ -28,11 +33,6 @@ from twinledger.mirror.lake.manifest import (
     Kind,
 )
 from twinledger.mirror.lake.statements import among
-from twinledger.segments.leaves import Omission
-from twinledger.twins.private.bindings import find_binding
-from twinledger.twins.private.days import SegmentEntry, find_day
-from twinledger.twins.private.keys import ALL_HOURS, HOURS, PART_MASK, key_range, slot_of
-from twinledger.twins.records import Origin
 
 _MARK_DAYS: Final = f"""INSERT INTO omissions
     SELECT collection, day, 1, author, '{UNDONE}', ?, ? | {PART_MASK}, {ALL_HOURS}

@@ -9,13 +9,13 @@ from typing import Any, Final
 import pyarrow as pa
 from pyarrow import compute
 
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.segments.leaves import Leaf, read_correction
+from twinledger.core.segments.scans import concatenated, int_bytes, types_of
+from twinledger.core.twins.private.keys import PART_MASK, slot_of
 from twinledger.mirror.database.values import NO_VALUE, columns, sample_columns, sample_of
 from twinledger.mirror.lake.manifest import Kind
 from twinledger.mirror.lake.statements import COLUMNS
-from twinledger.segments.leaves import Leaf, read_correction
-from twinledger.segments.scans import concatenated, int_bytes, types_of
-from twinledger.twins.private.keys import PART_MASK, slot_of
 
 pc: Any = compute  # its stubs refuse plain numbers as operands
 ORDER: Final = f"slot, time_us // {HOUR_US}, segment, position"

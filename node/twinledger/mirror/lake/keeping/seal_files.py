@@ -14,20 +14,13 @@ from typing import Final
 
 import pyarrow as pa
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.mirror.database.values import sample_of, value_of
-from twinledger.mirror.lake.keeping.compaction import limit_runs
-from twinledger.mirror.lake.keeping.intake import OMISSIONS_MAX, Ranges, is_hidden
-from twinledger.mirror.lake.keeping.rows import leaves_of, pc
-from twinledger.mirror.lake.keeping.work import Work
-from twinledger.mirror.lake.manifest import MISSING, SUMMARIZED, DayId, Kind
-from twinledger.mirror.lake.node_calls import NodeCalls
-from twinledger.segments.files import SEAL, SegmentFile
-from twinledger.segments.leaves import Leaf, Omission, bad_segment
-from twinledger.segments.merging import first_difference, merge_hours, seal_leaves
-from twinledger.twins.private.days import Seal, SegmentEntry
-from twinledger.twins.private.keys import (
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.segments.files import SEAL, SegmentFile
+from twinledger.core.segments.leaves import Leaf, Omission, bad_segment
+from twinledger.core.segments.merging import first_difference, merge_hours, seal_leaves
+from twinledger.core.twins.private.days import Seal, SegmentEntry
+from twinledger.core.twins.private.keys import (
     HOURS,
     MISSING_KEY,
     OMITTED_PART,
@@ -35,6 +28,13 @@ from twinledger.twins.private.keys import (
     key_range,
     slot_of,
 )
+from twinledger.mirror.database.values import sample_of, value_of
+from twinledger.mirror.lake.keeping.compaction import limit_runs
+from twinledger.mirror.lake.keeping.intake import OMISSIONS_MAX, Ranges, is_hidden
+from twinledger.mirror.lake.keeping.rows import leaves_of, pc
+from twinledger.mirror.lake.keeping.work import Work
+from twinledger.mirror.lake.manifest import MISSING, SUMMARIZED, DayId, Kind
+from twinledger.mirror.lake.node_calls import NodeCalls
 
 _SLICE_ROWS: Final = 1 << 15
 _HASHED_BYTES: Final = 1 << 20

@@ -2,9 +2,11 @@
 
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.names import member_of
+from twinledger.core.segments.files import SEAL, write_file
+from twinledger.core.twins.private.days import Day, Seal, find_day
 from twinledger.mirror.lake.holding import sealed_segments
 from twinledger.mirror.lake.keeping import loans
 from twinledger.mirror.lake.keeping.borrowing import borrow, disputes, is_discredited, may_borrow
@@ -13,8 +15,6 @@ from twinledger.mirror.lake.keeping.work import Work
 from twinledger.mirror.lake.manifest import MISSING, OF_DAY, DayId, Kind, Loan
 from twinledger.mirror.lake.messages import SealRequest
 from twinledger.mirror.lake.node_calls import NodeCalls
-from twinledger.segments.files import SEAL, write_file
-from twinledger.twins.private.days import Day, Seal, find_day
 from twinledger.v1.private_series_pb2 import AnswerSeal, SealDay
 
 QUIET_US: Final = HOUR_US // 6

@@ -15,14 +15,14 @@ from typing import Any, Final
 import pyarrow as pa
 from pyarrow import parquet
 
-from twinledger.files import durable, paths, platform
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.mirror.lake import statements
 from twinledger.mirror.lake.engine import Engine
 from twinledger.mirror.lake.integrity import checksums, is_intact, take_suspect
 from twinledger.mirror.lake.keeping.encodings import writer_options
 from twinledger.mirror.lake.keeping.rows import SCHEMAS, merged, pc
 from twinledger.mirror.lake.manifest import DayId, File, Kind, Manifest, damaged
+from twinledger.system.files import durable, paths, platform
 
 GROUP_ROWS: Final = 1 << 17
 """A query for one series reads a whole row group."""

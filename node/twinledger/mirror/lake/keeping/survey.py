@@ -6,15 +6,15 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.private.collections import COLLECTIONS, Collection, is_holder
+from twinledger.core.twins.private.days import DAYS, Day, SegmentEntry, day_key, split_day_key
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.versions.summaries import summaries, unpack_keys
 from twinledger.mirror.lake.holding import lost_slots
 from twinledger.mirror.lake.keeping.work import WAIT_SECONDS, Work
 from twinledger.mirror.lake.manifest import OF_DAY, DayId
 from twinledger.mirror.lake.node_calls import NodeCalls
-from twinledger.twins.private.collections import COLLECTIONS, Collection, is_holder
-from twinledger.twins.private.days import DAYS, Day, SegmentEntry, day_key, split_day_key
 
 _SUMMARIES_MAX: Final = 2_000
 _CALLS_MAX: Final = 4

@@ -9,11 +9,12 @@ from typing import Any, Concatenate, Final, NamedTuple
 
 from sqlalchemy import Connection, select
 
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US, SECOND_US
-from twinledger.ledger.names import IdentityName, MemberName, member_of
-from twinledger.ledger.state import StateView
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US, SECOND_US
+from twinledger.core.ledger.names import IdentityName, MemberName, member_of
+from twinledger.core.ledger.state import StateView
+from twinledger.core.twins.private.collections import Collection, first_kept_day
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.lookups import query_rows
@@ -23,7 +24,6 @@ from twinledger.mirror.lake.keeping.store import Store
 from twinledger.mirror.lake.manifest import DayId, Head, lake_errors
 from twinledger.mirror.lake.node_calls import NodeCalls
 from twinledger.mirror.lake.report import day_text
-from twinledger.twins.private.collections import Collection, first_kept_day
 
 Caller = Callable[[str, tuple[object, ...]], Future[Any]]
 """Starts a method of `NodeCalls` in the mirror."""

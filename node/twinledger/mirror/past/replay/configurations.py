@@ -12,8 +12,8 @@ from typing import Final
 
 from twinledger.consensus import BadConfiguration, Configuration, Index, NodeId
 from twinledger.consensus.changes import leave_joint, next_configuration
-from twinledger.consortium.configuration import Step, agreed_nodes, next_step, successors
-from twinledger.consortium.members import Consortium
+from twinledger.core.consortium.configuration import Step, agreed_nodes, next_step, successors
+from twinledger.core.consortium.members import Consortium
 
 _SUBSETS_MAX: Final = 1 << 14
 """Enough for 14 nodes that join or are replaced at the same time."""

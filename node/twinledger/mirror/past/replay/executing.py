@@ -10,18 +10,18 @@ from typing import Final
 from sqlalchemy import select
 
 from twinledger.consensus import Configuration
-from twinledger.consortium.configuration import load_configuration
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
-from twinledger.consortium.recovery.opening import configuration_of, load_recovery
-from twinledger.execution.prepare import Prepared, read_transaction
-from twinledger.execution.results import Block, Execution, Parent
-from twinledger.execution.step import genesis_block, limits_of, step
-from twinledger.ledger.block import EMPTY, BlockBody
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import Receipt
-from twinledger.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.core.consortium.configuration import load_configuration
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.consortium.members import CONSORTIUM_KEY, load_consortium
+from twinledger.core.consortium.recovery.opening import configuration_of, load_recovery
+from twinledger.core.execution.prepare import Prepared, read_transaction
+from twinledger.core.execution.results import Block, Execution, Parent
+from twinledger.core.execution.step import genesis_block, limits_of, step
+from twinledger.core.ledger.block import EMPTY, BlockBody
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.receipt import Receipt
+from twinledger.core.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database, streamed

@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from typing import Final, NoReturn
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror import children
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.storing import ReplayedBlock

@@ -13,7 +13,7 @@ from typing import Final
 
 from sqlalchemy import Connection, func, select
 
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position

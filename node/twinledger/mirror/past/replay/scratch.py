@@ -4,12 +4,12 @@ import sqlite3
 from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import Final
 
-from twinledger.execution.results import Execution
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.state import Overlay
-from twinledger.ledger.trees.state_tree import Change, PageWriter, state_change
-from twinledger.ledger.trees.state_tree_page import (
+from twinledger.core.execution.results import Execution
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.state import Overlay
+from twinledger.core.ledger.trees.state_tree import Change, PageWriter, state_change
+from twinledger.core.ledger.trees.state_tree_page import (
     EMPTY,
     EMPTY_PAGE,
     HEIGHT_SIZE,
@@ -17,11 +17,11 @@ from twinledger.ledger.trees.state_tree_page import (
     Page,
     PageKey,
 )
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.reading import twins
+from twinledger.core.twins.state_kinds import StateLeafKind, kind_of, leaf_records, twin_leaf
+from twinledger.core.twins.tree import leaf_change
 from twinledger.mirror.database.roots import ScratchTable, page_table
-from twinledger.twins.reading import twins
-from twinledger.twins.state_kinds import StateLeafKind, kind_of, leaf_records, twin_leaf
-from twinledger.twins.tree import leaf_change
 
 _LEAVES_AT_ONCE: Final = 20_000
 

@@ -12,10 +12,11 @@ from typing import IO, Any, Final
 
 from sqlalchemy import Connection
 
-from twinledger.consortium.files.genesis import Genesis
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.untrusted import printable
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.bundle import Bundle, GenesisAnchor
 from twinledger.mirror import children
 from twinledger.mirror.database import subtrees
 from twinledger.mirror.database.blocks import CertifiedBlock
@@ -41,7 +42,6 @@ from twinledger.mirror.past.replay.executing import (
     stored_blocks,
 )
 from twinledger.mirror.past.replay.scratch import ScratchState
-from twinledger.proofs.bundle import Bundle, GenesisAnchor
 
 BATCH_BYTES: Final = 512 << 10
 """Storing a batch holds up the following of new blocks, so it is small."""

@@ -6,12 +6,12 @@ from typing import Final, NamedTuple, TypeAlias
 
 from sqlalchemy import select
 
+from twinledger.core.twins.models.describing import Part, part_at
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import fold
 from twinledger.mirror.reading.filtering.filters import keys_of
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
-from twinledger.twins.models.describing import Part, part_at
 from twinledger.v1.model_pb2 import ComplexSchema, Quantity
 
 _CACHED_MAX: Final = 50_000

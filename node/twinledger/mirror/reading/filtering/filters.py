@@ -19,17 +19,17 @@ from enum import StrEnum
 from time import time_ns
 from typing import Final, NamedTuple
 
-from twinledger.inputs.times import missing_zone, read_time, wall_time
-from twinledger.inputs.values import json_value
-from twinledger.inputs.zones import local_microseconds
-from twinledger.ledger import names
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path
-from twinledger.ledger.limits import PATH_DEPTH_MAX
-from twinledger.ledger.names import Section
-from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.access_rules import TELEMETRY
+from twinledger.core.inputs.times import missing_zone, read_time, wall_time
+from twinledger.core.inputs.values import json_value
+from twinledger.core.inputs.zones import local_microseconds
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.ledger.limits import PATH_DEPTH_MAX
+from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.twins.access_rules import TELEMETRY
 
 CONDITIONS_MAX: Final = 10
 _TEXT_LENGTH_MAX: Final = 1_000

@@ -2,11 +2,11 @@
 
 from sqlalchemy import select
 
+from twinledger.core.twins.models.family import Families
+from twinledger.core.twins.models.naming import LABEL_PREFIX, ModelNames, explicit_name
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.filtering.filters import Filter
 from twinledger.mirror.reading.view import View
-from twinledger.twins.models.family import Families
-from twinledger.twins.models.naming import LABEL_PREFIX, ModelNames, explicit_name
 
 
 def wanted(view: View, where: Filter) -> frozenset[str] | None:

@@ -13,12 +13,12 @@ from datetime import datetime
 from time import time_ns
 from typing import Any, Final, NamedTuple
 
-from twinledger.inputs.durations import FROM_NOW
-from twinledger.inputs.numerals import read_measure
-from twinledger.inputs.times import missing_zone, read_time, wall_time
-from twinledger.inputs.units import conversion
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.inputs.durations import FROM_NOW
+from twinledger.core.inputs.numerals import read_measure
+from twinledger.core.inputs.times import missing_zone, read_time, wall_time
+from twinledger.core.inputs.units import conversion
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.deriving.typed_values import (
     Item,
     Kind,

@@ -6,10 +6,19 @@ from typing import Any, Final
 
 from sqlalchemy import func, select, true
 
-from twinledger.ledger.canonical import INT_MAX, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import TwinId
+from twinledger.core.ledger.canonical import INT_MAX, Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.twins.series.range_totals import of_periods
+from twinledger.core.twins.series.totals import (
+    CALENDAR_END_US,
+    TOTALS,
+    PeriodRecord,
+    TotalsKey,
+    periods_at,
+)
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql.aliases import Sql
@@ -22,15 +31,6 @@ from twinledger.mirror.reading.sql.old_samples import (
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.log import ARRIVALS, Log
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
-from twinledger.twins.series.range_totals import of_periods
-from twinledger.twins.series.totals import (
-    CALENDAR_END_US,
-    TOTALS,
-    PeriodRecord,
-    TotalsKey,
-    periods_at,
-)
 
 LATE_US: Final = DAY_US
 """A value is late if it is recorded longer than this after its time."""

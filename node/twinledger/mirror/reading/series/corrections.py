@@ -8,10 +8,13 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Select, func, literal, select, tuple_
 
-from twinledger.ledger import names
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.limits import PATH_DEPTH_MAX
+from twinledger.core.ledger import names
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger.limits import PATH_DEPTH_MAX
+from twinledger.core.proofs.series.gaps import merged
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page, is_series
 from twinledger.mirror.reading.paging import Paging, check_limit, split
@@ -25,9 +28,6 @@ from twinledger.mirror.reading.sql.private import changes, gaps
 from twinledger.mirror.reading.sql.private.changes import Correction
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import merged
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.records import Origin
 
 _CHANGE: Final = schema.corrections.c
 _ONLY_FOR_READERS: Final = "Corrections of private series are listed only for their readers."

@@ -10,7 +10,8 @@ from dataclasses import astuple, replace
 from functools import reduce
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.series.gaps import Gap, GapKind, merged
 from twinledger.mirror.reading.answers import (
     Bucket,
     RankedMember,
@@ -35,7 +36,6 @@ from twinledger.mirror.reading.sql.private.rankings import Entrants
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import of_filter
-from twinledger.proofs.series.gaps import Gap, GapKind, merged
 
 _CLOSED: Final = (GapKind.PRIVATE, GapKind.ERASED)
 """The kinds of gaps for which a twin without a figure counts as private."""

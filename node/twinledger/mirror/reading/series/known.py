@@ -1,6 +1,6 @@
 """Refuses a question about a series or property that a twin does not have: it may be misspelt."""
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading.filtering import declarations
 from twinledger.mirror.reading.series import samples
 from twinledger.mirror.reading.view import View

@@ -7,10 +7,14 @@ from functools import cache, lru_cache
 from typing import Any, Final, NamedTuple
 
 from twinledger.client import Cursor
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs.series.gaps import Gap, GapKind
+from twinledger.core.queries.updates import WHOLE_BLOCK
+from twinledger.core.twins.private.keys import SERIES_SHIFT
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.database import values
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.series import corrections
@@ -21,10 +25,6 @@ from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import changes, gaps, log
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
-from twinledger.proofs.series.gaps import Gap, GapKind
-from twinledger.queries.updates import WHOLE_BLOCK
-from twinledger.twins.private.keys import SERIES_SHIFT
-from twinledger.twins.records import Origin
 
 ROWS_MAX = 200_000
 """The most samples, and the most corrections, of one batch and so of one block."""

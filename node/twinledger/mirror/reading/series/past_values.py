@@ -6,8 +6,11 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, func, select
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.core.twins.rules.deciding import leaf_keys
+from twinledger.core.twins.rules.evaluating import MISSING
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
@@ -18,9 +21,6 @@ from twinledger.mirror.reading.sql.old_samples import (
     Take,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX
-from twinledger.twins.rules.deciding import leaf_keys
-from twinledger.twins.rules.evaluating import MISSING
 
 
 class _Unknown(Enum):

@@ -10,8 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, select
 
-from twinledger.inputs.units import SAME, conversion
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.inputs.units import SAME, conversion
+from twinledger.core.ledger.errors import LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Chart, is_series
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units

@@ -14,10 +14,12 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Double, Select, case, cast, func, literal, or_, select, union_all
 
-from twinledger.inputs.units import conversion
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.untrusted import printable
+from twinledger.core.inputs.units import conversion
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.untrusted import printable
+from twinledger.core.proofs.series.gaps import merged
+from twinledger.core.proofs.wording.phrases import listing
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import (
     Bucket,
@@ -49,8 +51,6 @@ from twinledger.mirror.reading.sql.private.rankings import Entrants
 from twinledger.mirror.reading.sql.selecting import Selection, resolved
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import of_filter
-from twinledger.proofs.series.gaps import merged
-from twinledger.proofs.wording.phrases import listing
 
 RANKED_MAX: Final = 1_000
 CONVERTED_MAX: Final = 50_000

@@ -5,10 +5,10 @@ from typing import Any, Final
 
 from sqlalchemy import func, tuple_
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json, value_to_json
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
 from twinledger.mirror.reading.series import samples, totals

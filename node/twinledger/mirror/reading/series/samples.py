@@ -14,12 +14,14 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, Select, func, literal, null, select, tuple_
 
-from twinledger.inputs.steps import Steps
-from twinledger.inputs.zones import zone_name
-from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US, UNITS_US
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.inputs.zones import zone_name
+from twinledger.core.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, UNITS_US
+from twinledger.core.ledger.receipt import EventKind
+from twinledger.core.proofs.series.gaps import Gap
+from twinledger.core.twins.records import TwinRecord
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import planning_once
 from twinledger.mirror.reading.answers import (
@@ -59,8 +61,6 @@ from twinledger.mirror.reading.sql.private import fleet, gaps, latest
 from twinledger.mirror.reading.sql.private.log import Log, Logged
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
-from twinledger.proofs.series.gaps import Gap
-from twinledger.twins.records import TwinRecord
 
 EMPTY_BUCKETS: Final = "Buckets without values are left out"
 PAGE_MAX: Final = 10_000

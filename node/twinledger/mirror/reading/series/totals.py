@@ -10,9 +10,17 @@ from typing import Any
 
 from sqlalchemy import func, select
 
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.proofs.series.gaps import Gap
+from twinledger.core.twins.series.range_totals import (
+    PERIODS_MAX,
+    Totals,
+    combined,
+    covering_keys,
+    of_periods,
+)
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, sparse_json
 from twinledger.mirror.reading.holding import ANYBODY, Holding
@@ -26,14 +34,6 @@ from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import Gap
-from twinledger.twins.series.range_totals import (
-    PERIODS_MAX,
-    Totals,
-    combined,
-    covering_keys,
-    of_periods,
-)
 
 
 @dataclass(frozen=True, slots=True)

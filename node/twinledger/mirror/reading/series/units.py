@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import func, select
 
-from twinledger.inputs.unit_names import unit_named
-from twinledger.inputs.units import SAME, Conversion, conversion
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.inputs.unit_names import unit_named
+from twinledger.core.inputs.units import SAME, Conversion, conversion
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.models import models_of

@@ -10,7 +10,9 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, and_, func, or_, select
 
-from twinledger.ledger.untrusted import first_few
+from twinledger.core.ledger.untrusted import first_few
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.models.family import short_name
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import (
     SERIES_PREFIX,
@@ -36,8 +38,6 @@ from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.sql.private.rankings import Entrants
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models.family import short_name
 
 COUNTED_MAX: Final = 10_000
 """The most twins that are looked for with one reason."""

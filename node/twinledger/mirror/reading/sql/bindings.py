@@ -9,17 +9,10 @@ from typing import Any, NamedTuple
 
 from sqlalchemy import LargeBinary, Select, cast, false, func, select
 
-from twinledger.ledger.canonical import encode
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.state import decode_leaf
-from twinledger.mirror.database import schema
-from twinledger.mirror.database.connecting import is_sqlite, refuse_when_late, streamed
-from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.sql import rights
-from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.id_lists import listed_ids
-from twinledger.mirror.reading.view import View
-from twinledger.twins.private.bindings import (
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.state import decode_leaf
+from twinledger.core.twins.private.bindings import (
     PRIVATE_SERIES,
     PRIVATE_TWINS,
     PrivateSeries,
@@ -30,7 +23,14 @@ from twinledger.twins.private.bindings import (
     find_private_twin,
     narrowed,
 )
-from twinledger.twins.private.keys import BINDING_SHIFT, SERIES_SHIFT, TWIN_SHIFT
+from twinledger.core.twins.private.keys import BINDING_SHIFT, SERIES_SHIFT, TWIN_SHIFT
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.connecting import is_sqlite, refuse_when_late, streamed
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.id_lists import listed_ids
+from twinledger.mirror.reading.view import View
 
 _ORIGIN, _NUMBER, _RESTRICTED = (encode(it)[1:] for it in ("origin", "number", "restricted"))
 """Keys in the maps of records, where they have no tag."""

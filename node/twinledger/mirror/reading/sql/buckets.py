@@ -18,9 +18,9 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import BigInteger, Select, bindparam, func, select, union_all
 
-from twinledger.inputs.units import SAME, Conversion
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.inputs.units import SAME, Conversion
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.reading.answers import Bucket, is_series
 from twinledger.mirror.reading.sql.aliases import Sql

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from sqlalchemy import Select, case, func
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import values
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import ITEMS_MAX, LARGE_CHARACTERS_MAX, View

@@ -10,8 +10,8 @@ from typing import Any, Final, TypeAlias
 
 from sqlalchemy import JSON, Select, cast, func, select
 
-from twinledger.consortium.governance.protocol import load_protocol
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.core.consortium.governance.protocol import load_protocol
+from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.mirror.database import values
 from twinledger.mirror.database.connecting import is_sqlite
 from twinledger.mirror.reading.sql import large_values

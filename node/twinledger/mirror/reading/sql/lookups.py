@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, Self, TypeAlias
 
 from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, select, true
 
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import bindings, rights, sample_values

@@ -17,16 +17,16 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from sqlalchemy import CursorResult, Select, Table, TextClause, func, select, text
 
-from twinledger.files.extras import needing_extra
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.connecting import is_sqlite
 from twinledger.mirror.database.stretches import Stretch
 from twinledger.mirror.reading import fetched_samples
 from twinledger.mirror.reading.sql.id_lists import listed_ids
 from twinledger.mirror.reading.view import View
+from twinledger.system.files.extras import needing_extra
 
 STRETCHES_MAX = 250_000
 """The most stretches that one need may touch."""

@@ -10,9 +10,10 @@ from typing import Final, NamedTuple, Self
 
 from sqlalchemy import Double, and_, case, false, func, literal
 
-from twinledger.inputs.units import Conversion
-from twinledger.ledger.canonical import INT_MAX, INT_MIN
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.inputs.units import Conversion
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.twins.records import SAMPLE_MAGNITUDE_MAX
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -24,7 +25,6 @@ from twinledger.mirror.reading.sql.old_samples import (
     Twins,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import SAMPLE_MAGNITUDE_MAX
 
 TINY: Final = 1e-280
 """A number below this is not scaled: PostgreSQL refuses a result that underflows."""

@@ -24,14 +24,19 @@ from sqlalchemy import (
     union_all,
 )
 
-from twinledger.ledger.errors import invariant
-from twinledger.ledger.names import TwinId
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import invariant
+from twinledger.core.ledger.names import TwinId
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access import KEEPERS
+from twinledger.core.twins.access_rules import (
+    WHOLE_TWIN,
+    subjects_of,
+    subjects_of_custodian,
+    upwards,
+)
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access import KEEPERS
-from twinledger.twins.access_rules import WHOLE_TWIN, subjects_of, subjects_of_custodian, upwards
 
 _GRANT: Final = "grant"
 

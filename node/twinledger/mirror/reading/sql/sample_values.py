@@ -12,7 +12,7 @@ from typing import Final
 
 from sqlalchemy import FromClause, Table, and_, func, literal, null, select, union_all
 
-from twinledger.ledger.canonical import INT_MAX
+from twinledger.core.ledger.canonical import INT_MAX
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.corrected_samples import same_sample, with_earlier_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias

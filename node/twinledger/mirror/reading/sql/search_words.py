@@ -7,8 +7,8 @@ from unicodedata import normalize
 
 from sqlalchemy import FromClause, Select, and_, or_, select, union_all
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.escapes import MARKER, twin_name
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.escapes import MARKER, twin_name
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import Item, Kind, fold
 from twinledger.mirror.reading.answers import SERIES_PREFIX

@@ -18,9 +18,9 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, case, func, select, true, tuple_
 
-from twinledger.inputs.units import SAME, Conversion, conversion
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.inputs.units import SAME, Conversion, conversion
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ORDERED_KINDS, Kind, number_of, typed
 from twinledger.mirror.reading.filtering.filters import Filter

@@ -22,7 +22,7 @@ from sqlalchemy import (
     tuple_,
 )
 
-from twinledger.ledger.escapes import segment_name
+from twinledger.core.ledger.escapes import segment_name
 from twinledger.mirror.database import bulk, schema
 from twinledger.mirror.database.deriving.typed_values import ORDERED_KINDS, Item, Kind
 from twinledger.mirror.reading.answers import is_series

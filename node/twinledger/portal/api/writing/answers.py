@@ -18,10 +18,10 @@ from twinledger.client import (
 )
 from twinledger.client.internal.connection import NoEffect
 from twinledger.client.internal.writing import FORESEEN
-from twinledger.inputs.findings import Finding, FindingRecord, Weight, reported
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, to_json
-from twinledger.ledger.receipt import EventKind
+from twinledger.core.inputs.findings import Finding, FindingRecord, Weight, reported
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import record_to_json, to_json
+from twinledger.core.ledger.receipt import EventKind
 from twinledger.portal import access_log
 from twinledger.portal.api.responses import JSON, entity_tag
 from twinledger.portal.api.writing.requests import IF_MATCH, Write

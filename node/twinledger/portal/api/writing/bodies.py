@@ -10,14 +10,14 @@ from time import time_ns
 from types import NoneType, UnionType
 from typing import Any, Final, TypeAlias, get_args, get_origin, get_type_hints
 
-from twinledger.inputs.times import read_time, stated_microseconds
-from twinledger.ledger import json_form
-from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
-from twinledger.ledger.errors import Code
-from twinledger.ledger.json_form import join, refuse, value_from_json
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.times import read_time, stated_microseconds
+from twinledger.core.ledger import json_form
+from twinledger.core.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.json_form import join, refuse, value_from_json
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.queries.handing_over import CONTAINS
 from twinledger.portal.api.schemas import DEFINITIONS, Schema, schema_of
-from twinledger.queries.handing_over import CONTAINS
 
 Values: TypeAlias = Mapping[str, CanonicalValue]
 

@@ -10,7 +10,7 @@ from fastapi import APIRouter, Request, Response
 from fastapi.responses import JSONResponse
 from fastapi.routing import APIRoute
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.api.dependencies import media_type_of
 from twinledger.portal.api.responses import BYTES, JSON
 from twinledger.portal.api.schemas import Schema, schema_of

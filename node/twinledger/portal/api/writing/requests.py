@@ -15,12 +15,12 @@ from fastapi import Request
 
 from twinledger.client import Wait
 from twinledger.client.internal.writing import Consent, Privacy
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.content.reference import READERS_MAX
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.json_form import refuse
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.content.reference import READERS_MAX
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.json_form import refuse
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.portal import access_log

@@ -9,9 +9,9 @@ from fastapi import Response
 
 from twinledger.client import operations
 from twinledger.client.internal.writing import HandOverRequest
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
-from twinledger.ledger.json_form import refuse
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.escapes import escape_path, escape_relationship, escape_twin_id
+from twinledger.core.ledger.json_form import refuse
 from twinledger.portal.api.responses import BYTES
 from twinledger.portal.api.writing import bodies, declaring
 from twinledger.portal.api.writing.answers import answer, run

@@ -3,15 +3,15 @@
 import re
 from typing import Final
 
-from twinledger.client.internal.connection import RETRYABLE
 from twinledger.client.internal.reading import SIGNATURES_MISSING
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web.principals import signing_of
+from twinledger.system.rpc import RETRYABLE
 
 UPGRADE: Final = (
     "That needs protocol 2, and this consortium runs protocol 1. An admin of your company can"

@@ -4,10 +4,12 @@ from functools import partial
 from typing import Final
 
 from twinledger.client import operations
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.names import member_of
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.content.records import Content
 from twinledger.mirror.alarms import queries
 from twinledger.mirror.alarms.answers import RaisedAlarm
 from twinledger.mirror.reading import contents, history
@@ -20,8 +22,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements, twins
 from twinledger.portal.web.headers import PICTURES
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.content.records import Content
 
 _PREVIEW: Final = """setTimeout(() => {
     const file = document.querySelector(".q-dialog input[type=file]")?.beingSent;

@@ -20,9 +20,9 @@ from nicegui import background_tasks
 from twinledger.client import OutcomeUnknown, TransactionReceipt
 from twinledger.client.internal.connection import NoEffect
 from twinledger.client.internal.reading import SIGNATURES_MISSING
-from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import UNKNOWN_DURATION, EventKind
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.receipt import UNKNOWN_DURATION, EventKind
 from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.acting import advice, forms, wording
 from twinledger.portal.explorer.dialogs import Dialog

@@ -7,7 +7,7 @@ from typing import Any, Final, TypeAlias
 
 from nicegui.events import GenericEventArguments
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import advice
 from twinledger.portal.explorer.dialogs import Dialog

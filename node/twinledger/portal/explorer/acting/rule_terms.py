@@ -4,8 +4,12 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.untrusted import shortened
+from twinledger.client.rule_text import parse_rule
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording.phrases import capital, listing
+from twinledger.core.twins.rules.definitions import ALARMS, Action, ActionKind
+from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.portal.explorer import elements, listings, words
 from twinledger.portal.explorer.acting.confirmation import confirm
@@ -13,10 +17,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import capital, listing
-from twinledger.rule_text import parse_rule
-from twinledger.twins.rules.definitions import ALARMS, Action, ActionKind
-from twinledger.twins.rules.well_formed import read_definition
 
 _SENTENCE_MAX: Final = 1_000
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
-from twinledger.ledger.content.header import NAME_BYTES_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.content.header import NAME_BYTES_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit

@@ -5,9 +5,9 @@ Every page shows the count, so each list is short, and so is the search for it.
 
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.roles import VOTERS
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.roles import VOTERS
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.alarms import work_orders
 from twinledger.mirror.approvals import queries as approvals

@@ -7,20 +7,20 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client import Change, Difference, DifferenceKind, Operation, Simulation
 from twinledger.client.internal.writing import from_message
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.json_form import operation_json, value_to_json
-from twinledger.ledger.receipt import UNKNOWN_DURATION
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.json_form import operation_json, value_to_json
+from twinledger.core.ledger.receipt import UNKNOWN_DURATION
+from twinledger.core.proofs.wording import phrases, units
+from twinledger.core.proofs.wording.catalogue import describe, say
+from twinledger.core.proofs.wording.phrases import capital
+from twinledger.core.twins.operations.exposure import path_of
 from twinledger.mirror.reading import details
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, viewer_zone, vocabulary, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
-from twinledger.proofs.wording import phrases, units
-from twinledger.proofs.wording.catalogue import describe, say
-from twinledger.proofs.wording.phrases import capital
-from twinledger.twins.operations.exposure import path_of
 
 Vocabularies: TypeAlias = Mapping[str, Vocabulary]
 """The words of each twin's model, by the twin's id."""

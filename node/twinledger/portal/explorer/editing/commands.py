@@ -5,7 +5,9 @@ from typing import Final
 
 from nicegui import ui
 
-from twinledger.ledger.escapes import escape_path
+from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.proofs.wording.catalogue import say
+from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, vocabulary, words
@@ -18,8 +20,6 @@ from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import twins as actions
 from twinledger.portal.signing.signer import Result
-from twinledger.proofs.wording.catalogue import say
-from twinledger.twins.access_rules import Permission
 
 _WAITS: Final = {"30": "30 seconds", "300": "5 minutes", "3600": "1 hour", "43200": "12 hours"}
 _OPTIONS_MAX: Final = 500

@@ -5,7 +5,8 @@ from itertools import islice
 from typing import Final
 
 from twinledger.client import operations
-from twinledger.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.view import View
@@ -20,7 +21,6 @@ from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing import actions
 from twinledger.portal.signing.signer import Result
 from twinledger.portal.web.principals import can_sign, signing_of
-from twinledger.twins.models.records import CHECKED_PREFIX
 
 PATH: Final = "/new-twin"
 _MODELS_MAX: Final = 500

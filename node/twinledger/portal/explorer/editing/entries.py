@@ -9,16 +9,16 @@ from datetime import tzinfo
 from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.inputs.fitting import NUMERIC, Target
-from twinledger.inputs.numbers import DOUBLES, read_number
-from twinledger.inputs.numerals import ANY_UNIT, numeral_of
-from twinledger.inputs.times import iso_time
-from twinledger.inputs.values import json_value
-from twinledger.inputs.zones import instants, zone_name
-from twinledger.ledger import json_form
-from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.fitting import NUMERIC, Target
+from twinledger.core.inputs.numbers import DOUBLES, read_number
+from twinledger.core.inputs.numerals import ANY_UNIT, numeral_of
+from twinledger.core.inputs.times import iso_time
+from twinledger.core.inputs.values import json_value
+from twinledger.core.inputs.zones import instants, zone_name
+from twinledger.core.ledger import json_form
+from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.portal.explorer.editing.shapes import Shape
 
 TEXT_MAX: Final = 20_000

@@ -5,10 +5,13 @@ from functools import partial
 from typing import Final
 
 from twinledger.client.internal.writing import HandOverRequest
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.content.reference import FILE
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.content.reference import FILE
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import member_of
+from twinledger.core.proofs.wording.phrases import capital, plural
+from twinledger.core.queries.handing_over import CONTAINS
+from twinledger.core.twins.access import CUSTODY_FILES
 from twinledger.mirror.reading import consortium, twins
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements
@@ -24,9 +27,6 @@ from twinledger.portal.signing.actions.twins import attach
 from twinledger.portal.signing.signer import Result
 from twinledger.portal.web.headers import PICTURES
 from twinledger.portal.web.principals import signing_of
-from twinledger.proofs.wording.phrases import capital, plural
-from twinledger.queries.handing_over import CONTAINS
-from twinledger.twins.access import CUSTODY_FILES
 
 _PARTS: Final = {"with": "go with it", "without": "stay behind"}
 

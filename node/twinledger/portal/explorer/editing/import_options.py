@@ -4,13 +4,13 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from twinledger.client.internal.writing import Choices, OnConflict, parties_of
-from twinledger.exchange.option_kinds import REPEATABLE
-from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options, TableMapping
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.bulk.importing.plan import Choices, OnConflict, parties_of
+from twinledger.bulk.option_kinds import REPEATABLE
+from twinledger.bulk.tables.mapping import TABLE_OPTIONS, Options, TableMapping
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.private.collections import EVERY_MEMBER
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import forms
-from twinledger.twins.private.collections import EVERY_MEMBER
 
 
 class _Option(NamedTuple):

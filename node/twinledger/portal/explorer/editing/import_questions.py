@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 from typing import Final
 
-from twinledger.exchange.questions import FileAnswer, FileQuestion, FirstRows, Inquiry
+from twinledger.bulk.questions import FileAnswer, FileQuestion, FirstRows, Inquiry
+from twinledger.core.proofs.wording.phrases import capital
 from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.editing.import_options import OPTIONS, add_fields, in_words
 from twinledger.portal.explorer.elements import Tag
-from twinledger.proofs.wording.phrases import capital
 
 _COLUMNS_MAX: Final = 40
 _OF_THE_TABLE: Final = frozenset({"table", "sheet", "header_row", "separator", "id"})

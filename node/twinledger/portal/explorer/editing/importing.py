@@ -11,11 +11,12 @@ from typing import Final
 
 from nicegui import ui
 
+from twinledger.bulk.questions import FileAmbiguous, FileAnswer, FileQuestion, Inquiry
+from twinledger.bulk.records import advised_options
+from twinledger.bulk.tables.mapping import MAPPING_BYTES_MAX, TableMapping
 from twinledger.client import ImportPlan, ImportResult
-from twinledger.exchange.questions import FileAmbiguous, FileAnswer, FileQuestion, Inquiry
-from twinledger.exchange.records import advised_options
-from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.sql.bindings import keys_by_twin
 from twinledger.portal.explorer import elements, frame, words
@@ -27,7 +28,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.imports import Planned, Source, imports_of
 from twinledger.portal.web.principals import signing_of
-from twinledger.proofs.wording.phrases import plural
 
 PATH: Final = "/import"
 FILE_BYTES_MAX: Final = 50_000_000

@@ -4,7 +4,8 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording import units
 from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.acting import advice, forms
 from twinledger.portal.explorer.editing import shapes
@@ -13,7 +14,6 @@ from twinledger.portal.explorer.editing.shapes import PLAIN_KINDS, Shape, Shapes
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import PLAIN
-from twinledger.proofs.wording import units
 
 _WITH_DECIMAL_POINT: Final = ("en", "he", "hi", "ja", "ko", "th", "zh")
 _INPUT_TYPES: Final = {"date": "date", "dateTime": "datetime-local"}

@@ -10,8 +10,11 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-from twinledger.ledger.content.reference import READERS_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.content.reference import READERS_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.proofs.wording.catalogue import say
+from twinledger.core.proofs.wording.phrases import listing
+from twinledger.core.twins.private.collections import EVERY_MEMBER
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements
@@ -21,9 +24,6 @@ from twinledger.portal.explorer.acting.uploads import FileField, Upload
 from twinledger.portal.explorer.editing import inputs
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import twins as actions
-from twinledger.proofs.wording.catalogue import say
-from twinledger.proofs.wording.phrases import listing
-from twinledger.twins.private.collections import EVERY_MEMBER
 
 CHARACTERS_MAX: Final = 4_000
 _OWN_NAME: Final = re.compile(r"file/(note|photo)-[0-9]{8}-[0-9]{6}-[0-9a-f]{4}\b")

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Final
 
 from twinledger.client.internal.writing import Consent
-from twinledger.ledger.canonical import Timestamp
+from twinledger.core.ledger.canonical import Timestamp
 from twinledger.mirror.reading.answers import Page, Sample
 from twinledger.mirror.reading.series import plots, samples
 from twinledger.mirror.reading.sql import bindings

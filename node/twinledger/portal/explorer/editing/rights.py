@@ -2,10 +2,10 @@
 
 from typing import NamedTuple
 
+from twinledger.core.twins.access import KEEPERS
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access import KEEPERS
-from twinledger.twins.access_rules import Effect, Permission
 
 
 class Rights(NamedTuple):

@@ -6,12 +6,12 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from twinledger.client.internal.writing import from_message
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
-from twinledger.ledger.errors import Code
-from twinledger.ledger.untrusted import legible, printable
+from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.untrusted import legible, printable
+from twinledger.core.twins.models import describing
+from twinledger.core.twins.models.standard import STANDARD
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.twins.models import describing
-from twinledger.twins.models.standard import STANDARD
 from twinledger.v1.model_pb2 import ComplexSchema, EnumValue, Labels, Model, Quantity, Schema
 
 PLAIN_KINDS: Final = {

@@ -3,6 +3,9 @@
 from functools import partial
 from typing import Final
 
+from twinledger.core.proofs.wording.phrases import capital
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.custody import custodian_of
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.view import View
@@ -16,9 +19,6 @@ from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import ask_approval
 from twinledger.portal.signing.actions.twins import transfer
-from twinledger.proofs.wording.phrases import capital
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.custody import custodian_of
 
 _CUSTODY_PROTOCOL: Final = 3
 

@@ -8,11 +8,14 @@ from typing import Any, Final, NamedTuple
 from twinledger.client import operations
 from twinledger.client.internal.reading import overlap
 from twinledger.client.internal.writing import AS_BOUND, Consent, Privacy
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path
-from twinledger.ledger.names import Section
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.twins.access_rules import Permission
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.private.defaults import find_default
 from twinledger.mirror.reading import consortium, contents, twins
 from twinledger.mirror.reading.answers import TwinDetail, is_series
 from twinledger.mirror.reading.sql import bindings
@@ -27,9 +30,6 @@ from twinledger.portal.explorer.editing.shapes import Shapes
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import twins as actions
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.content.records import Content
-from twinledger.twins.private.defaults import find_default
 
 _OPTIONS_MAX: Final = 500
 _QUOTED_MAX: Final = 500

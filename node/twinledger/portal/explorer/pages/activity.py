@@ -4,7 +4,7 @@ from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.mirror.reading import overview
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, viewer_zone, words

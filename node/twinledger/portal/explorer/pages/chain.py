@@ -3,9 +3,11 @@
 from collections import Counter
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import APPROVAL_KINDS, RULE_KINDS, EventKind, Outcome
-from twinledger.ledger.untrusted import excerpt, shortened
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.receipt import APPROVAL_KINDS, RULE_KINDS, EventKind, Outcome
+from twinledger.core.ledger.untrusted import excerpt, shortened
+from twinledger.core.proofs.wording import phrases
+from twinledger.core.proofs.wording.phrases import capital, plural
 from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.answers import Page
@@ -15,8 +17,6 @@ from twinledger.portal.explorer import claims, elements, frame, updates, verifyi
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import activity, firings, sentences
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording import phrases
-from twinledger.proofs.wording.phrases import capital, plural
 
 _PAGE: Final = 25
 _BRIEF_MAX: Final = 160

@@ -6,11 +6,13 @@ from dataclasses import replace
 from datetime import tzinfo
 from typing import Final, NamedTuple
 
-from twinledger.inputs.steps import Steps
-from twinledger.inputs.units import conversion
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.inputs.units import conversion
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.wording import units
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.reading import facets
 from twinledger.mirror.reading.answers import (
     Quantity,
@@ -41,8 +43,6 @@ from twinledger.portal.explorer import (
 from twinledger.portal.explorer.pages import twins
 from twinledger.portal.explorer.period_fields import PeriodFields, bound_us
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording import units
-from twinledger.proofs.wording.phrases import plural
 
 _LISTED: Final = 20
 _CANDIDATES: Final = 100

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.untrusted import shortened
 from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.causes.queries import corrected_firing
 from twinledger.mirror.reading import history

@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Final
 
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
 from twinledger.mirror.alarms import coverage, exposure
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import Spell

@@ -4,12 +4,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
-from twinledger.files import html_verifier
-from twinledger.inputs.times import iso_time
-from twinledger.inputs.zones import local_microseconds
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import path_name
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.inputs.times import iso_time
+from twinledger.core.inputs.zones import local_microseconds
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.cases.assembling import make_case
 from twinledger.mirror.cases.dispute import alarm_names
 from twinledger.mirror.cases.readable import readable_keys
@@ -22,6 +21,7 @@ from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.web.headers import file_name
+from twinledger.system.files import html_verifier
 
 _OFFERED_MAX: Final = 200
 _SIZES: Final = {str(KILOBYTES): f"{KILOBYTES} KB", "500": "500 KB", "2000": "2 MB"}

@@ -4,8 +4,10 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from twinledger.client import ChangedProperty
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.twins.records import Action
+from twinledger.core.twins.rules.expressions import RELATED, related_path
 from twinledger.mirror.alarms.answers import NOTICES
 from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.causes.answers import ExplainedFiring, FiringEffect, RuleInput
@@ -17,8 +19,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import corrected, sentences
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.twins.records import Action
-from twinledger.twins.rules.expressions import RELATED, related_path
 
 _CONDITION_MAX: Final = 240
 _SENTENCE_MAX: Final = 240

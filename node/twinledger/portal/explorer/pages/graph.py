@@ -7,9 +7,10 @@ from typing import Final, NamedTuple
 
 from nicegui import ui
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_relationship, twin_name
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_relationship, twin_name
+from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.graphs import formats, queries
 from twinledger.mirror.graphs.answers import STEPS_MAX, Graph, Question, Scope
 from twinledger.mirror.graphs.formats import Format
@@ -22,7 +23,6 @@ from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.headers import file_name
 from twinledger.portal.web.public_url import prefix_of
-from twinledger.proofs.wording.phrases import plural
 
 _QUESTIONS: Final = {
     Question.AROUND: "Around it",

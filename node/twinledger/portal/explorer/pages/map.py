@@ -5,7 +5,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.proofs.wording import phrases, units
+from twinledger.core.proofs.wording.phrases import capital, plural
 from twinledger.mirror.alarms import silences, silent_twins
 from twinledger.mirror.alarms.conditions import Calm, Troubled, troubled
 from twinledger.mirror.graphs import maps, routes
@@ -36,8 +38,6 @@ from twinledger.portal.explorer.pages import twin_route
 from twinledger.portal.explorer.slider import TimeSlider
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.proofs.wording import phrases, units
-from twinledger.proofs.wording.phrases import capital, plural
 
 _NONE: Final = "none"
 _RETIRED: Final = "Retired twins are left out; retired=true shows them."

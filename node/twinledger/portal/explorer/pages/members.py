@@ -5,8 +5,8 @@ from functools import partial
 from itertools import starmap
 from typing import Final, NamedTuple
 
-from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governance.changes import (
+from twinledger.core.consortium.files.join_file import JoinFile
+from twinledger.core.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
@@ -15,14 +15,16 @@ from twinledger.consortium.governance.changes import (
     ReleaseSignOffs,
     RemoveMember,
 )
-from twinledger.consortium.governance.plan import Quorums
-from twinledger.consortium.governance.proposals import Proposal
-from twinledger.consortium.governance.protocol import Protocol
-from twinledger.consortium.identities import IdentityRecord
-from twinledger.consortium.members import Consortium, Member
-from twinledger.consortium.nodes import Node
-from twinledger.ledger.roles import VOTERS
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.consortium.governance.plan import Quorums
+from twinledger.core.consortium.governance.proposals import Proposal
+from twinledger.core.consortium.governance.protocol import Protocol
+from twinledger.core.consortium.identities import IdentityRecord
+from twinledger.core.consortium.members import Consortium, Member
+from twinledger.core.consortium.nodes import Node
+from twinledger.core.ledger.roles import VOTERS
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording import phrases
+from twinledger.core.proofs.wording.proposals import meaning, setting_value
 from twinledger.mirror.reading import chain, consortium
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary
@@ -37,8 +39,6 @@ from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.signing.actions import agreements
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording import phrases
-from twinledger.proofs.wording.proposals import meaning, setting_value
 
 _PAGE: Final = 25
 _DELEGATES_MAX: Final = 5

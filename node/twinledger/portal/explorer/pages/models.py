@@ -4,7 +4,12 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording import units
+from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.twins.models import ModelRecord
+from twinledger.core.twins.models.describing import Part, label
+from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.mirror.reading import consortium, facets
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering import model_scope
@@ -15,11 +20,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.proofs.wording import units
-from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models import ModelRecord
-from twinledger.twins.models.describing import Part, label
-from twinledger.twins.models.records import CHECKED_PREFIX
 
 _PAGE: Final = 25
 _CONTENTS_PAGE: Final = 100

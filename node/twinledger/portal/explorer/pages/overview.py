@@ -2,6 +2,7 @@
 
 from typing import Final, NamedTuple
 
+from twinledger.core.proofs.wording.phrases import noun, plural
 from twinledger.mirror.alarms import conditions as alarm_conditions
 from twinledger.mirror.alarms import silent_twins
 from twinledger.mirror.alarms.conditions import Troubled
@@ -14,7 +15,6 @@ from twinledger.portal.explorer.conditions import Described
 from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.pages.acting import inbox
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.phrases import noun, plural
 
 _TROUBLED: Final = 5
 _SILENT_NAMED: Final = 5

@@ -2,10 +2,14 @@
 
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.roles import VOTERS
-from twinledger.ledger.untrusted import excerpt, shortened
+from twinledger.client.rule_text import check_rule
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.roles import VOTERS
+from twinledger.core.ledger.untrusted import excerpt, shortened
+from twinledger.core.proofs.wording import phrases
+from twinledger.core.twins.rules.expressions import RELATED
+from twinledger.core.twins.rules.printing import offer_text, print_protected
 from twinledger.mirror.causes import queries as causes
 from twinledger.mirror.causes.answers import ExplainedFiring
 from twinledger.mirror.reading import details, rules
@@ -27,10 +31,6 @@ from twinledger.portal.explorer.charts import TimeChart
 from twinledger.portal.explorer.pages import episodes, firings, sentences
 from twinledger.portal.explorer.pages.chain import transaction_id_of
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording import phrases
-from twinledger.rule_text import check_rule
-from twinledger.twins.rules.expressions import RELATED
-from twinledger.twins.rules.printing import offer_text, print_protected
 
 _PAGE: Final = 25
 _FIRINGS_PAGE: Final = 10

@@ -4,8 +4,8 @@ import re
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.escapes import escape_twin_id
 from twinledger.mirror.reading import consortium, facets, rules, twins
 from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.view import View

@@ -5,11 +5,12 @@ from typing import Any, Final
 
 from twinledger.client import TwinUpdate
 from twinledger.client.internal.writing import from_message
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import MINUTE_US
-from twinledger.ledger.names import is_rule_version
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.limits import MINUTE_US
+from twinledger.core.ledger.names import is_rule_version
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording.catalogue import describe
 from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.answers import HistoryEntry, ValueChange
 from twinledger.mirror.reading.chain import ApprovalAttempt
@@ -20,7 +21,6 @@ from twinledger.portal.explorer.pages import corrected, twin_contents
 from twinledger.portal.explorer.updates import Changes, Readings, Update
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.proofs.wording.catalogue import describe
 
 _EFFECTS_MAX: Final = 4
 _SENTENCE_MAX: Final = 240

@@ -3,10 +3,10 @@
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import twin_name
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import twin_name
+from twinledger.core.ledger.untrusted import shortened
 from twinledger.mirror.alarms.backdrops import alarmed
 from twinledger.mirror.reading import details, facets, history, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series

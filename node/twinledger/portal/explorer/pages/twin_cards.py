@@ -8,10 +8,17 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import CanonicalValue
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.json_form import value_to_json
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.canonical import CanonicalValue
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.json_form import value_to_json
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.predictions.form import RELATIONSHIP as PREDICTS
+from twinledger.core.proofs.wording import phrases
+from twinledger.core.proofs.wording.catalogue import say
+from twinledger.core.proofs.wording.phrases import capital
+from twinledger.core.twins.access_rules import AnyRule, Effect, FleetRule
+from twinledger.core.twins.commands import Command
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Scope
 from twinledger.mirror.reading import consortium, twins
@@ -24,13 +31,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import twin_contents
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.predictions.form import RELATIONSHIP as PREDICTS
-from twinledger.proofs.wording import phrases
-from twinledger.proofs.wording.catalogue import say
-from twinledger.proofs.wording.phrases import capital
-from twinledger.twins.access_rules import AnyRule, Effect, FleetRule
-from twinledger.twins.commands import Command
-from twinledger.twins.records import Origin
 
 _VALUES_MAX: Final = 100
 _JSON_MAX: Final = 2_000

@@ -3,8 +3,9 @@
 from functools import partial
 from typing import Final, TypeAlias
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.alarms import backdrops
 from twinledger.mirror.alarms.answers import Spell
 from twinledger.mirror.alarms.backdrops import Backdrop
@@ -27,7 +28,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import corrected, episodes, twin_contents
 from twinledger.portal.explorer.period_fields import PeriodFields, bound_us
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.phrases import plural
 
 _Figure: TypeAlias = tuple[Value | None, bool, PrivateSummary | None]
 _Loaded: TypeAlias = tuple[Plot, Backdrop | None, Period | None, int | None]

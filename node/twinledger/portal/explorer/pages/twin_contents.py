@@ -8,10 +8,14 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client import HolderState, HolderStatus
-from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import path_name
+from twinledger.core.ledger.catalogue import CATALOGUE
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import path_name
+from twinledger.core.proofs.wording import phrases
+from twinledger.core.proofs.wording.catalogue import say
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.private.retention import retention_text
 from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.answers import PrivateSummary, TwinDetail
 from twinledger.mirror.reading.contents import ContentDetail
@@ -22,10 +26,6 @@ from twinledger.portal.explorer.editing.notes import kind_of, reader_names
 from twinledger.portal.explorer.elements import Tag, Tone
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.headers import PDF, PICTURES
-from twinledger.proofs.wording import phrases
-from twinledger.proofs.wording.catalogue import say
-from twinledger.twins.content.records import Content
-from twinledger.twins.private.retention import retention_text
 
 LISTED_MAX: Final = 100
 _PREVIEWS_MAX: Final = 6

@@ -5,8 +5,10 @@ from dataclasses import replace
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.predictions.scoring import AnomalyScore, ForecastScore
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck, Scorecard
 from twinledger.mirror.reading.answers import SERIES_PREFIX
@@ -16,8 +18,6 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import charts, drawings, elements, vocabulary, words
 from twinledger.portal.explorer.charts import Drawing, Extent, TimeChart
 from twinledger.portal.explorer.vocabulary import Vocabulary
-from twinledger.predictions.scoring import AnomalyScore, ForecastScore
-from twinledger.proofs.wording.phrases import plural
 
 _CARDS_MAX: Final = 2
 _NAMED_MAX: Final = 10

@@ -2,13 +2,13 @@
 
 from typing import Any
 
+from twinledger.core.proofs.wording.phrases import capital, plural
 from twinledger.mirror.graphs import maps, routes
 from twinledger.mirror.graphs.maps import Map
 from twinledger.mirror.graphs.routes import Route
 from twinledger.portal.explorer import atlas, elements, map_canvas, words
 from twinledger.portal.explorer.map_canvas import Background, MapCanvas
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.phrases import capital, plural
 
 
 def card(visit: Visit, twin_id: str) -> Region[Any]:

@@ -5,9 +5,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, twin_name
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path, twin_name
+from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.alarms import silent_twins
 from twinledger.mirror.alarms.conditions import TOO_MANY, Troubled, troubled
 from twinledger.mirror.reading import path_values, twins
@@ -20,7 +21,6 @@ from twinledger.portal.explorer.conditions import Described
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.visit import Visit
-from twinledger.proofs.wording.phrases import plural
 
 BY_CONDITION: Final = "twin:condition"
 """The order with the troubled twins first. No path has a colon."""

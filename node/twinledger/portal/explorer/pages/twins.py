@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from nicegui import ui
 from nicegui.events import GenericEventArguments
 
-from twinledger.ledger.escapes import escape_path
+from twinledger.core.ledger.escapes import escape_path
 from twinledger.mirror.reading import facets
 from twinledger.mirror.reading.answers import ModelInUse, Quantity, is_series
 from twinledger.mirror.reading.filtering import filters, model_scope

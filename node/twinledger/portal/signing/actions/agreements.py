@@ -4,8 +4,8 @@ from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt,
 from twinledger.client.internal.connection import session_of, warn
 from twinledger.client.internal.governing import acceptance, check_approval, proposal_to_vote_on
 from twinledger.client.internal.writing import ClosingRequest, closing, declining, writer_of
-from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.ledger.canonical import Timestamp
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal.signing import conditions
 from twinledger.portal.signing.actions import Action, present

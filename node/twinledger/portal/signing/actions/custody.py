@@ -1,14 +1,14 @@
 """The actions on custody: a hand-over, and the owner's report. Names are in the ledger's form."""
 
-from twinledger.arguments.forms import Time
 from twinledger.client import Ledger, Operation
 from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import PlainReads
 from twinledger.client.internal.writing import HandOverRequest, handing_over, reporting, writer_of
-from twinledger.ledger.content.reference import FILE
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName, member_of
+from twinledger.core.ledger.content.reference import FILE
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName, member_of
 from twinledger.portal.signing.actions import Action, ask_approval
+from twinledger.system.arguments.forms import Time
 
 
 def hand_over(identity: IdentityName, request: HandOverRequest, photo: str = "") -> Action:

@@ -12,10 +12,10 @@ from itertools import repeat
 from typing import Any, Final, TypeAlias
 
 from twinledger.client import PropertyValue
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_path, escape_segment, path_name, segment_name
-from twinledger.ledger.names import Section
-from twinledger.ledger.untrusted import excerpt
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_path, escape_segment, path_name, segment_name
+from twinledger.core.ledger.names import Section
+from twinledger.core.ledger.untrusted import excerpt
 
 MEMBERS_MAX: Final = 10_000
 FIELDS_MAX: Final = 256

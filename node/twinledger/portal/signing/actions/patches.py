@@ -23,13 +23,13 @@ from twinledger.client import (
 from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import PlainReads, private_paths_of
 from twinledger.client.internal.writing import in_turn, planner_of, sender_of, until_current
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.names import Section
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.names import Section
+from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.operations.exposure import PutPaths
 from twinledger.portal.signing.actions import Action
 from twinledger.portal.signing.actions.merging import Merge, Patch, dependent, paths_of
 from twinledger.portal.signing.lookups import Lookups
-from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.operations.exposure import PutPaths
 
 TURN_S: Final = 15.0
 """How long a patch that reads its twin waits for earlier ones of the same twin."""

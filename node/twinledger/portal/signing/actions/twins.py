@@ -5,7 +5,6 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
-from twinledger.arguments.forms import Time
 from twinledger.client import (
     Change,
     Ledger,
@@ -33,13 +32,14 @@ from twinledger.client.internal.writing import (
     transferring,
     writer_of,
 )
-from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.canonical import CanonicalValue, encode
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.inputs.findings import Finding, Weight
+from twinledger.core.ledger.canonical import CanonicalValue, encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.escapes import escape_path, escape_twin_id
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.operations.exposure import path_of
 from twinledger.portal.signing.actions import Action, submit
-from twinledger.twins.content.records import Content
-from twinledger.twins.operations.exposure import path_of
+from twinledger.system.arguments.forms import Time
 
 
 def update(

@@ -18,12 +18,12 @@ from urllib.parse import urlsplit
 
 from pydantic import Field, StrictBool, ValidationInfo, field_validator, model_validator
 
-from twinledger.files.settings import Section, read_settings
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IDENTITY_PATTERN, IdentityName
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IDENTITY_PATTERN, IdentityName
 from twinledger.portal.web.logins import Login
 from twinledger.portal.web.operator_files import secret_text, settings_text
 from twinledger.portal.web.public_url import is_loopback_name
+from twinledger.system.files.settings import Section, read_settings
 
 NAME_LENGTH_MAX: Final = 255
 MAPPINGS_MAX: Final = 1000

@@ -13,8 +13,8 @@ from contextlib import contextmanager
 from typing import Final
 from urllib.parse import quote, unquote
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
 from twinledger.portal.web.limits import Recent, TokenBucket
 from twinledger.portal.web.sso.configuration import Configuration, Person, Secrets
 

@@ -17,8 +17,8 @@ import httpx2
 from authlib.common.errors import AuthlibBaseError
 from authlib.integrations.starlette_client import StarletteIntegration, StarletteOAuth2App
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import printable
 from twinledger.portal.web.public_url import is_loopback_name
 from twinledger.portal.web.sso.claims import needs_userinfo, person_of
 from twinledger.portal.web.sso.configuration import Configuration, Person, Secrets, is_safe_address

@@ -64,7 +64,7 @@ export type CertifiedBody = Message<"twinledger.v1.CertifiedBody"> & {
 
   /**
    * Why transactions had no effect, with authors and details: one canonical list, as
-   * twinledger.ledger.receipt.decode_refusals reads it. No hash covers this.
+   * twinledger.core.ledger.receipt.decode_refusals reads it. No hash covers this.
    *
    * @generated from field: bytes refusals = 3;
    */

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.mirror.rig import ALLOWED_ORIGIN, PASSWORD
 from twinledger.client.sending.signing import SigningQueue
-from twinledger.ledger.read_token import MIRROR_METHOD, make_token
+from twinledger.core.ledger.read_token import MIRROR_METHOD, make_token
 from twinledger.portal.api import routes
 from twinledger.portal.web import guard, logins
 from twinledger.portal.web.admission import Admission

@@ -9,7 +9,7 @@ import pytest
 from tests.support.lengths import endurance
 from tests.support.mirror.writing import Application
 from tests.support.mutating import mutated
-from twinledger.ledger.errors import Code
+from twinledger.core.ledger.errors import Code
 
 
 @pytest.mark.full

@@ -12,11 +12,11 @@ from tests.support.mirror.writing import Application
 from twinledger.client import operations as op
 from twinledger.client.plans import rereading
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.portal.signing import lookups
 from twinledger.portal.signing.actions.merging import document_of
-from twinledger.twins.access_rules import Effect, Permission
 
 APPENDIX_A = [
     ({"a": "b"}, {"a": "c"}, {"a": "c"}),

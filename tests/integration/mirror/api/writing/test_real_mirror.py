@@ -15,7 +15,7 @@ from tests.support.mirror.mirror_run import submit
 from tests.support.mirror.signing import SigningMirror
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import Role, connect_sync, operations
-from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.core.consortium.governance.changes import ChangeRules
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 WRITERS, TWINS, KILLS, BETWEEN_KILLS = 16, 100, 4, 120

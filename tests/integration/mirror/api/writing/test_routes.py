@@ -10,13 +10,13 @@ from tests.support.mirror.rig import DAY_US, post
 from tests.support.mirror.writing import Application
 from twinledger.client import Code, Role
 from twinledger.client import operations as op
-from twinledger.client.connection.failures import NotAccepted
+from twinledger.client.rule_text import parse_rule
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import OutcomeUnknown
-from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.core.consortium.governance.changes import ChangeRules
+from twinledger.core.twins.access_rules import Permission
 from twinledger.portal.signing import signer
-from twinledger.rule_text import parse_rule
-from twinledger.twins.access_rules import Permission
+from twinledger.system.rpc import NotAccepted
 
 ONE = {"reported": {"n": 1}}
 

@@ -8,10 +8,10 @@ from tests.support.execution.chain import START_US
 from tests.support.mirror.correcting import Correcting
 from tests.support.mirror.lake import Files, KeptLake
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.twins.private.bindings import find_private_series, find_private_twin
 from twinledger.mirror.reading.filtering.filters import parse
 from twinledger.mirror.reading.view import LakeAccess, View
-from twinledger.twins.private.bindings import find_private_series, find_private_twin
 
 T0 = START_US // DAY_US * DAY_US - 4 * DAY_US
 OWN, BOTH = ["member:utility"], ["member:maker", "member:utility"]

@@ -18,16 +18,16 @@ from tests.unit.mirror.reading.private.tanks import where
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import Cursor
 from twinledger.client import operations as op
-from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, HOUR_US, MINUTE_US
+from twinledger.core.consortium.files.genesis import Genesis, build
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.limits import DAY_US, DEFAULT_LIMITS, HOUR_US, MINUTE_US
+from twinledger.core.queries.updates import WHOLE_BLOCK
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.series import corrections, live, plots, ranking, samples, totals
 from twinledger.mirror.reading.sql.private.gaps import REFUSALS
 from twinledger.mirror.reading.view import LakeAccess, View
-from twinledger.queries.updates import WHOLE_BLOCK
-from twinledger.twins.series.corrections import SampleChange
 
 ADMINS = {name: signer(f"{name}/admin") for name in ("utility", "maker", "rival")}
 FIRST_US, END_US = START_US - 12 * DAY_US, START_US + 60 * DAY_US

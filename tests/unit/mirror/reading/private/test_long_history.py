@@ -4,7 +4,7 @@ from tests.support.execution.chain import signer
 from tests.unit.mirror.reading.private.tanks import T0, Site
 from twinledger.client import Role
 from twinledger.client import operations as op
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.reading.series import ranking, samples
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
 from twinledger.mirror.reading.sql.private import fleet

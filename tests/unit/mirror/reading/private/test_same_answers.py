@@ -17,9 +17,11 @@ from tests.support.twins.predictions import forecast
 from tests.unit.mirror.reading.private.tanks import T0, Site, where
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.core.predictions.form import PredictionInput, digest_of
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.database.deriving.typed_values import typed
 from twinledger.mirror.graphs import maps
 from twinledger.mirror.predictions import queries
@@ -27,8 +29,6 @@ from twinledger.mirror.reading import facets, twins
 from twinledger.mirror.reading.series import corrections, plots, ranking, samples, totals
 from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.trials.replaying import try_rule
-from twinledger.predictions.form import PredictionInput, digest_of
-from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import MigrateTwin
 
 METRES, CENTIMETRES = "dtmi:utility:Tank;1", "dtmi:utility:Tank;2"

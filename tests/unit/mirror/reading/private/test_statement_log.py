@@ -8,8 +8,8 @@ from tests.support.ledger.refusals import refused
 from tests.support.servers.postgres import pgbouncer
 from tests.unit.mirror.reading.private.tanks import T0, Site, where
 from twinledger.client import operations as op
-from twinledger.inputs.steps import Steps
-from twinledger.ledger.errors import Code
+from twinledger.core.inputs.steps import Steps
+from twinledger.core.ledger.errors import Code
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.deriving.typed_values import typed
 from twinledger.mirror.reading import hidden_parameters, twins

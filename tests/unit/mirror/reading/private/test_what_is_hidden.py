@@ -11,10 +11,16 @@ from tests.unit.mirror.reading.private.tanks import BOTH, OWN, T0, Site, where
 from twinledger.cli.mirror.asking import MirrorReader
 from twinledger.client import Cursor
 from twinledger.client import operations as op
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import to_json
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.roles import Role
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.json_form import to_json
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.roles import Role
+from twinledger.core.queries.updates import WHOLE_BLOCK
+from twinledger.core.segments.files import SegmentFile
+from twinledger.core.twins.access_rules import Effect, Permission
+from twinledger.core.twins.private.retention import retention_text
+from twinledger.core.twins.rules.evaluating import MISSING
+from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.mirror.lake import snapshot
 from twinledger.mirror.predictions.queries import score
 from twinledger.mirror.reading import details, facets, twins
@@ -33,12 +39,6 @@ from twinledger.mirror.trials.replaying import try_rule
 from twinledger.portal.public.choosing import choose
 from twinledger.portal.public.content import public_content
 from twinledger.portal.public.settings import Publication, PublicSettings
-from twinledger.queries.updates import WHOLE_BLOCK
-from twinledger.segments.files import SegmentFile
-from twinledger.twins.access_rules import Effect, Permission
-from twinledger.twins.private.retention import retention_text
-from twinledger.twins.rules.evaluating import MISSING
-from twinledger.twins.series.corrections import SampleChange
 
 OTHER = "maker/admin"
 RULE = 'rule r for twin "tank" when telemetry.level > 5 then raise high'

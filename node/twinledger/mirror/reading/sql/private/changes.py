@@ -3,14 +3,14 @@
 from collections.abc import Collection, Sequence
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.canonical import INT_MAX
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.twins.private.keys import SERIES_SHIFT
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.bindings import Bound, slots_of
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.sql.private.fleet import ORDER, in_calendar
 from twinledger.mirror.reading.view import View
-from twinledger.twins.private.keys import SERIES_SHIFT
-from twinledger.twins.records import Origin
 
 _INDEX: Final = -1
 """Stands for the transaction in a position: in a block, private corrections come first."""

@@ -9,15 +9,15 @@ from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.twins.private.keys import SERIES_SHIFT
+from twinledger.core.twins.series.totals import CALENDAR_END_US
 from twinledger.mirror.reading.answers import Reporters
 from twinledger.mirror.reading.sql.bindings import Bound, slots_of
 from twinledger.mirror.reading.sql.counters import CONTEXT
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.private.keys import SERIES_SHIFT
-from twinledger.twins.series.totals import CALENDAR_END_US
 
 SERIES: Final = f"slot >> {SERIES_SHIFT}"
 """The `Bound.number` of a row."""

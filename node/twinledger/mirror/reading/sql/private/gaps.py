@@ -7,14 +7,10 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.untrusted import first_few
-from twinledger.mirror.reading.sql.bindings import Bound, lacks_lake, needs_extra
-from twinledger.mirror.reading.sql.periods import Period
-from twinledger.mirror.reading.sql.private.fleet import in_calendar
-from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import (
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.untrusted import first_few
+from twinledger.core.proofs.series.gaps import (
     NEEDS_EXTRA,
     Gap,
     GapKind,
@@ -23,10 +19,14 @@ from twinledger.proofs.series.gaps import (
     refuse_figures,
     refuse_missing,
 )
-from twinledger.twins.private.bindings import SeriesBinding
-from twinledger.twins.private.collections import find_collection, first_kept_day
-from twinledger.twins.private.keys import ALL_HOURS, slot_of
-from twinledger.twins.records import SAMPLE_LEAD_US_MAX, Origin
+from twinledger.core.twins.private.bindings import SeriesBinding
+from twinledger.core.twins.private.collections import find_collection, first_kept_day
+from twinledger.core.twins.private.keys import ALL_HOURS, slot_of
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX, Origin
+from twinledger.mirror.reading.sql.bindings import Bound, lacks_lake, needs_extra
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.sql.private.fleet import in_calendar
+from twinledger.mirror.reading.view import View
 
 REFUSALS: Final = (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED, Code.MISSING_EXTRA)
 _NAMED_MAX: Final = 10

@@ -9,7 +9,9 @@ from typing import Any
 
 from sqlalchemy import select
 
-from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
+from twinledger.core.proofs.series.gaps import DOUBTS, Gap
+from twinledger.core.twins.private.keys import SERIES_SHIFT
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.database.deriving.typed_values import Item, items_of
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Value
@@ -21,8 +23,6 @@ from twinledger.mirror.reading.sql.private import fleet, gaps
 from twinledger.mirror.reading.sql.private.fleet import RECENCY, SERIES
 from twinledger.mirror.reading.sql.private.log import Log, Logged
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.series.gaps import DOUBTS, Gap
-from twinledger.twins.private.keys import SERIES_SHIFT
 
 
 def until(moment: Moment) -> Period:

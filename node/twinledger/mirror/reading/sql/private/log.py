@@ -8,9 +8,10 @@ from typing import Any, Final, NamedTuple, Self
 
 from sqlalchemy import select
 
-from twinledger.inputs.units import Conversion
-from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.core.inputs.units import Conversion
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Bucket
 from twinledger.mirror.reading.sql import bindings
@@ -26,7 +27,6 @@ from twinledger.mirror.reading.sql.private.fleet import (
     Sums,
 )
 from twinledger.mirror.reading.view import View
-from twinledger.twins.records import Origin
 
 ARRIVALS: Final = 1 << 62
 """Private samples are ordered as if their versions began here: all public ones came earlier."""

@@ -4,8 +4,9 @@ from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from twinledger.ledger.escapes import escape_path
-from twinledger.ledger.names import is_rule_version
+from twinledger.core.ledger.escapes import escape_path
+from twinledger.core.ledger.names import is_rule_version
+from twinledger.core.proofs.wording.phrases import capital
 from twinledger.mirror.alarms import coverage, queries
 from twinledger.mirror.alarms import sentences as alarm_sentences
 from twinledger.mirror.alarms.answers import AlarmClosing, AlarmFilter, AlarmGroup, RaisedAlarm
@@ -20,7 +21,6 @@ from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import corrected, episodes, sentences, twin_contents
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import capital
 
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5

@@ -4,8 +4,10 @@ from collections import defaultdict
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.names import TwinId, member_of
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.names import TwinId, member_of
+from twinledger.core.proofs.wording.phrases import capital, plural, some
+from twinledger.core.twins.reading import find_twin
 from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.rules import RuleVersion
@@ -20,8 +22,6 @@ from twinledger.portal.explorer.pages.rules import explanation_of
 from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.signing.actions import agreements
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import capital, plural, some
-from twinledger.twins.reading import find_twin
 
 _RULES_MAX: Final = 25
 

@@ -3,8 +3,11 @@
 import json
 from typing import Final
 
-from twinledger.ledger.json_form import operation_json
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.json_form import operation_json
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording.catalogue import describe, say
+from twinledger.core.proofs.wording.phrases import capital, plural
+from twinledger.core.twins.records import Origin
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import (
     ApprovalDetail,
@@ -22,9 +25,6 @@ from twinledger.portal.explorer.pages import sentences
 from twinledger.portal.explorer.pages.acting import answering, offers
 from twinledger.portal.explorer.pages.acting.offers import Condition
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.catalogue import describe, say
-from twinledger.proofs.wording.phrases import capital, plural
-from twinledger.twins.records import Origin
 
 _LABEL_STAYS: Final = "A printed label keeps working, and shows only what the new owner chooses."
 _POLICY_STAYS: Final = "Others keep the rights that they have to it, and its sign-offs stay."

@@ -3,6 +3,7 @@
 from functools import partial
 from typing import Final
 
+from twinledger.core.proofs.wording.phrases import listing
 from twinledger.mirror import bindings
 from twinledger.mirror.bindings import BindingRule, FanOutProgress, PendingFiring
 from twinledger.mirror.causes.answers import ExplainedFiring
@@ -11,7 +12,6 @@ from twinledger.portal.explorer import elements, words
 from twinledger.portal.explorer.acting import rule_terms
 from twinledger.portal.explorer.pages import firings
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.phrases import listing
 
 _REFUSED_MAX: Final = 10
 OfTwin = list[tuple[BindingRule, ExplainedFiring | None]]

@@ -5,8 +5,12 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client import operations
-from twinledger.ledger.content.reference import FILE
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.core.ledger.content.reference import FILE
+from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.core.proofs.wording.phrases import capital
+from twinledger.core.twins.access import KEEPERS
+from twinledger.core.twins.content.records import Content
+from twinledger.core.twins.custody import CustodyKind
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.reading import consortium, contents, custody
@@ -22,10 +26,6 @@ from twinledger.portal.explorer.pages.acting import offers
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.signing import actions
 from twinledger.portal.web.principals import can_sign
-from twinledger.proofs.wording.phrases import capital
-from twinledger.twins.access import KEEPERS
-from twinledger.twins.content.records import Content
-from twinledger.twins.custody import CustodyKind
 
 _LEGS_AT_ONCE: Final = 5
 _OFFERS_MAX: Final = 5

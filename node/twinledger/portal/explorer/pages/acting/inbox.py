@@ -4,8 +4,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from twinledger.ledger.limits import DAY_US
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.limits import DAY_US
+from twinledger.core.ledger.untrusted import shortened
+from twinledger.core.proofs.wording.phrases import capital, listing, plural
+from twinledger.core.queries.handing_over import moves_in
 from twinledger.mirror.alarms.queries import open_count
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import ApprovalDetail
@@ -26,8 +28,6 @@ from twinledger.portal.explorer.pages.acting import (
     work_orders,
 )
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.proofs.wording.phrases import capital, listing, plural
-from twinledger.queries.handing_over import moves_in
 
 _ROWS_MAX: Final = 6
 _INSPECTED_MAX: Final = 6

@@ -3,7 +3,11 @@
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.names import member_of
+from twinledger.core.proofs.wording.phrases import capital, listing, plural, some
+from twinledger.core.queries.handing_over import is_offered, moves_in
+from twinledger.core.twins.approvals import find_approval
+from twinledger.core.twins.reading import find_twin
 from twinledger.mirror.alarms import sentences
 from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.reading import consortium
@@ -20,10 +24,6 @@ from twinledger.portal.signing.conditions import (
     OfferedValue,
     inspect,
 )
-from twinledger.proofs.wording.phrases import capital, listing, plural, some
-from twinledger.queries.handing_over import is_offered, moves_in
-from twinledger.twins.approvals import find_approval
-from twinledger.twins.reading import find_twin
 
 PROTOCOL: Final = 3
 """The first protocol with custody and reservations."""

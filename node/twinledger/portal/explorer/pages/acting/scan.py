@@ -2,9 +2,10 @@
 
 from typing import Final
 
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_twin_id
-from twinledger.ledger.names import member_of
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.ledger.escapes import escape_twin_id
+from twinledger.core.ledger.names import member_of
+from twinledger.core.proofs.wording.phrases import capital
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, frame
@@ -12,7 +13,6 @@ from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.pages.acting import offers
 from twinledger.portal.explorer.visit import Region, Visit
 from twinledger.portal.web.label_address import twin_of_label
-from twinledger.proofs.wording.phrases import capital
 
 PATH: Final = "/scan"
 _EXAMINED_MAX: Final = 20

@@ -5,8 +5,8 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client import operations
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import shortened
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import shortened
 from twinledger.mirror.alarms import work_orders
 from twinledger.mirror.alarms.work_orders import OPEN, STATUS
 from twinledger.mirror.reading import twins

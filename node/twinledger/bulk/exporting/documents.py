@@ -1,0 +1,25 @@
+"""The arguments of the exports of EPCIS and FHIR, which choose for themselves what they read."""
+
+from typing import NamedTuple
+
+from twinledger.bulk.exporting.result import ExportProgress
+from twinledger.bulk.writers.writer import Output
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.past import Past
+from twinledger.client.reading.verified_reads import Reads
+
+
+class DocumentExport(NamedTuple):
+    """One export in an industry's format.
+
+    Attributes:
+        output: The file to write, with the height to read at, the prefix and the counts.
+        suffix: The ending of the name that the user chose, in lower case.
+    """
+
+    session: Session
+    reads: Reads
+    past: Past
+    output: Output
+    suffix: str
+    progress: ExportProgress

@@ -1,0 +1,112 @@
+"""Attaches a building model's file to its design's twin, unless that has the same already."""
+
+import asyncio
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from twinledger.bulk.importing.comparison import Comparison
+from twinledger.bulk.importing.delivery import Delivery
+from twinledger.bulk.importing.designs.ownership import author_of, role_of
+from twinledger.bulk.importing.designs.revision import Revision
+from twinledger.bulk.importing.plan import Choices
+from twinledger.bulk.importing.standard import Client
+from twinledger.client import operations
+from twinledger.client.content.contents import Contents
+from twinledger.client.content.opening import Opener
+from twinledger.client.content.staging import Stager
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.content.header import CHUNK_BYTES, Header
+from twinledger.core.ledger.content.reference import FILE
+from twinledger.core.ledger.names import member_of
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.access_rules import Permission
+
+_NAMES: Final = {"ifc": "model.ifc", "brick": "model.ttl"}
+
+
+class Attachment(NamedTuple):
+    """A file to attach: its twin, its name there, and the import's copy of it."""
+
+    twin_id: str
+    name: str
+    path: Path
+
+    async def send(
+        self, client: Client, choices: Choices, delivery: Delivery, seconds: float | None
+    ) -> None:
+        """Attaches it."""
+        contents = Contents(*client, Opener(client.session))
+        receipt = await contents.attach(
+            self.twin_id,
+            self.path,
+            name=self.name,
+            readers=choices.attach_for,
+            copies=choices.copies,
+            timeout_seconds=seconds,
+        )
+        delivery.note_recorded("files", 1, [receipt])
+
+
+async def plan_attachment(
+    client: Client,
+    comparison: Comparison,
+    revision: Revision,
+    asked: tuple[str, ...],
+    seconds: float | None,
+) -> Attachment | None:
+    """Plans a file for some readers. Without any, warns if an attached one becomes outdated.
+
+    Raises:
+        LedgerError: BAD_SUBJECT, BAD_READERS.
+    """
+    design, name = revision.design, _NAMES[revision.file.design.top]
+    contents = design.twin.contents if design.twin else ()
+    stored = [it for it in contents if it.path == f"{FILE}/{name}" and not it.erased]
+    if not asked:
+        if stored and any(it.twins[0] == design.id for it in comparison.firsts):
+            text = f"the file that is attached to {design.name} is of an earlier revision."
+            text += " Add --attach-for READER to replace it."
+            comparison.warnings.append(Finding("ATTACHMENT_OUTDATED", text, twin=design.id))
+        return None
+    opener, path = Opener(client.session), revision.file.design.path
+    readers = await Stager(client.writer, opener).readers(asked)
+    if stored and stored[0].readers == readers:
+        (opened,) = await opener.records(stored, seconds, is_past=False)
+        chunks = await asyncio.to_thread(_chunk_hashes, path)
+        if not opened.error and Header.decode(opened.header).chunks == chunks:
+            comparison.present["files"] += 1
+            return None
+    comparison.new["files"] += 1
+    comparison.notes.append(f"{revision.position}: attached as {name}, for {', '.join(readers)}")
+    await _plan_grants(client, comparison, revision, readers, seconds)
+    return Attachment(design.id, name, path)
+
+
+async def _plan_grants(
+    client: Client,
+    comparison: Comparison,
+    revision: Revision,
+    readers: tuple[str, ...],
+    seconds: float | None,
+) -> None:
+    """Lets the readers see the design's twin, if the importer is an admin of its owner."""
+    design, member = revision.design, member_of(author_of(client))
+    if (design.twin and design.twin.owner != member) or await role_of(client) is not Role.ADMIN:
+        return
+    rules = (await client.reads.policy(design.id, seconds)).rules if design.twin else ()
+    file_path = f"{FILE}/{_NAMES[revision.file.design.top]}"
+    for reader in readers:
+        its = [it for it in rules if it.subject.text == reader and it.path in ("", file_path)]
+        is_decided = any(Permission.READ in each.permissions for each in its)
+        # A grant would replace the one at its path, and a denial is the owner's decision.
+        free = [each for each in ("", file_path) if all(it.path != each for it in its)]
+        if reader != f"member:{member}" and free and not is_decided:
+            right = operations.rule(reader, [Permission.READ], path=free[0])
+            revision.plan(comparison, operations.put_rule(design.id, right), design.id, "files", 0)
+            comparison.notes.append(f"{reader} gets the right to read {free[0] or design.id}")
+
+
+def _chunk_hashes(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return Header.describe(iter(partial(file.read, CHUNK_BYTES), b"")).chunks

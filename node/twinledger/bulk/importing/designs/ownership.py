@@ -1,0 +1,109 @@
+"""Decides which elements and relationships are a design's to change or to remove.
+
+Another firm cannot write on an element that it shares, so only the index of its own design says
+that it has the element. An importer who may not read every design therefore removes no element.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from twinledger.bulk.importing.designs.choosing import DesignFile, Link, Lookup
+from twinledger.bulk.importing.designs.index import DesignIndex, design_ids, marks_of
+from twinledger.bulk.importing.designs.links import Links, is_stated_by, stored_links
+from twinledger.bulk.importing.designs.revision import Revision
+from twinledger.bulk.importing.standard import Client
+from twinledger.client.reading.identities import identity_record
+from twinledger.client.records.twins import TwinSummary
+from twinledger.core.ledger.names import IdentityName, member_of
+from twinledger.core.ledger.roles import Role
+
+
+def author_of(client: Client) -> IdentityName:
+    """Returns who imports."""
+    return IdentityName(client.writer.sender.signer().identity)
+
+
+async def role_of(client: Client) -> Role:
+    """Returns the importer's role."""
+    return (await identity_record(client.reads, author_of(client))).role
+
+
+@dataclass(frozen=True, slots=True)
+class Ownership:
+    """Divides the elements of one import among its designs.
+
+    Attributes:
+        files: Each design of the import with its file, by its id.
+        refused: The twins that the files have, but that cannot be imported.
+    """
+
+    client: Client
+    existing: Mapping[str, TwinSummary]
+    look_up: Lookup
+    files: Mapping[str, tuple[DesignIndex, DesignFile]]
+    refused: set[str]
+    _taken: set[str] = field(default_factory=set)
+
+    async def revision(self, design: DesignIndex, file: DesignFile) -> Revision:
+        """Compares a file with its design. A new element goes to the first file that has it."""
+        existing, top = self.existing, file.design.top
+        own = {it for it in file.elements - self._taken if self._may_take(design, it, top)}
+        self._taken.update(own)
+        in_files = (it.elements for _, it in self.files.values())
+        await self.look_up(absent := design.elements.difference(self.refused, *in_files))
+        left = {it for it in absent if marks_of(existing.get(it), top)[0] == design.id}
+        left = {each for each in left if not existing[each].retired}
+        kept = await self._holders(left)
+        # The design of another member would lack the right to change the element.
+        heirs = {it: holder for it, holder in kept.items() if holder.member == existing[it].owner}
+        lacking = {it for it in left - kept.keys() if not marks_of(existing[it], top)[1]}
+        unsure = lacking if lacking and await role_of(self.client) is not Role.ADMIN else set[str]()
+        gone = left.difference(kept, unsure)
+        stored = {*self._own_links(design, file, own), *self._lost_links(design, left, gone, heirs)}
+        links = Links(design.id, [each for each in file.links if each[0] in own], stored)
+        unread = self.refused | file.elements.difference(existing)  # these may be hidden
+        shared = (file.elements - own) | (design.shared & unread)
+        removed = sorted(lacking - unsure)
+        return Revision(file, design, own, shared, removed, kept, heirs, unsure, links)
+
+    def _may_take(self, design: DesignIndex, twin_id: str, top: str) -> bool:
+        """Returns whether an element is a design's, or nobody's once this import is done."""
+        owner, is_gone = marks_of(self.existing.get(twin_id), top)
+        is_given_up = owner in self.files and twin_id not in self.files[owner][1].elements
+        is_free = is_gone and self.existing[twin_id].owner == member_of(author_of(self.client))
+        return is_free or is_given_up or owner in ("", design.id)
+
+    async def _holders(self, elements: set[str]) -> dict[str, DesignIndex]:
+        """Returns for some elements another design whose latest file has them."""
+        holders, reads = dict[str, DesignIndex](), self.client.reads
+        for design_id in await design_ids(reads) if elements else ():
+            if design_id not in self.files:
+                holder = DesignIndex.of(await reads.complete_twin(design_id))
+                for each in elements & holder.shared:
+                    if each not in holders or holder.member == self.existing[each].owner:
+                        holders[each] = holder
+        return holders
+
+    def _own_links(self, design: DesignIndex, file: DesignFile, own: set[str]) -> Iterator[Link]:
+        """Yields the stored relationships of its elements, but not those that people have added."""
+        for link in stored_links(self.existing, own):
+            if link in file.links:
+                yield link
+            elif link[2] not in self.refused or link[2] in file.elements:
+                owner, _ = marks_of(self.existing[link[0]], file.design.top)
+                former = self.files[owner][0] if owner in self.files else design
+                if is_stated_by(design, link) or is_stated_by(former, link):
+                    yield link
+
+    def _lost_links(
+        self, design: DesignIndex, left: set[str], gone: set[str], heirs: Mapping[str, DesignIndex]
+    ) -> Iterator[Link]:
+        """Yields the relationships that go, of the elements that the file lacks.
+
+        An heir would take one that it has never had for somebody's addition, and keep it for ever.
+        """
+        for link in stored_links(self.existing, left):
+            source, _, target = link
+            is_orphan = source in heirs and not is_stated_by(heirs[source], link)
+            if is_stated_by(design, link) and (source in gone or target in gone or is_orphan):
+                yield link

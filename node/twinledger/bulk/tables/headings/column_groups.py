@@ -1,0 +1,116 @@
+"""Finds the units that a table states once for several columns: in a merged cell or a footer."""
+
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+from typing import Final
+
+from twinledger.bulk.tables.headings.heading import Heading, essence
+from twinledger.bulk.tables.headings.shapes import UNIT_HEADER, Shape
+from twinledger.bulk.tables.headings.titles import (
+    is_general,
+    possible_units,
+    stated_units,
+    unit_titles,
+)
+from twinledger.bulk.tables.table import Row, folded
+from twinledger.bulk.tables.time_headers import TIME_HEADER, words
+from twinledger.core.inputs.headers import OR, is_mere_word, of_title, unit_in, unit_like
+from twinledger.core.inputs.numerals import numeral_of
+from twinledger.core.inputs.unit_names import bare_symbol, read_unit
+from twinledger.core.inputs.units import is_same_quantity
+
+TAIL_ROWS: Final = 50
+"""How many of a table's last rows are searched for a footer."""
+_UPPER_ROWS_MAX: Final = 3
+
+
+def footer_in(tail: Sequence[Row], heading: Heading) -> list[str]:
+    """Returns the lines of text below the last row of data."""
+
+    def is_below(row: Shape) -> bool:
+        if heading.anchor:
+            return not heading.is_data(row.row[1])
+        return len(row.filled) == 1 and " " in row.label
+
+    rows = takewhile(is_below, (it for it in map(Shape, tail[::-1][:TAIL_ROWS]) if it.filled))
+    repeated = {*map(essence, (*heading.titles, *heading.rows))}
+    texts = (it for it in rows if not it.has_data and essence(it) not in repeated)
+    return [_setting(it, heading) or " ".join(it.filled) for it in texts][::-1]
+
+
+def group_units(heading: Heading, footer: Sequence[str]) -> tuple[dict[int, str], set[str]]:
+    """Returns the uncertain units by column, and the titles whose units are among them.
+
+    In a row above the header, a column's own group displaces the other units of its quantity.
+    """
+    settings = {it: text for it in heading.titles if (text := _setting(it, heading))}
+    upper = [it for it in heading.titles[-_UPPER_ROWS_MAX:] if it.width > 1 and not it.has_data]
+    units, titles = _as_titles([*settings.values(), *footer], heading), set[str]()
+    for row in (it for it in (*upper, *heading.rows) if it not in settings):
+        spread = dict(_spread_units(row, heading, is_upper=row in upper))
+        pooled: list[str] = []
+        if row in upper and len({it for each in spread.values() for it in each}) > 1:
+            titles.add(title := " ".join(row.filled))
+            pooled = possible_units([title], {}).split(OR)
+        cells = essence(row)
+        is_centred = bool(pooled) and _may_be_centred(cells, heading)
+        for column, each in units.items():
+            each.extend(own := spread.get(column, []))
+            own = [] if is_centred and not any(cells[column : column + 1]) else own
+            each.extend(it for it in pooled if not any(is_same_quantity(it, one) for one in own))
+    joined = {i: OR.join(filter(None, dict.fromkeys(it))) for i, it in units.items() if any(it)}
+    return joined, titles
+
+
+def _may_be_centred(cells: Sequence[str], heading: Heading) -> bool:
+    """Returns whether a column of values stands left of all labels, so a group may begin there."""
+    first = next((index for index, cell in enumerate(cells) if index and cell), 0)
+    return not all(TIME_HEADER.fullmatch(folded(it)) for it in heading.header[1:first])
+
+
+def _as_titles(lines: Sequence[str], heading: Heading) -> dict[int, list[str]]:
+    headers = dict(enumerate(heading.header))
+    named, of_all = stated_units(lines, headers, only_named=True), possible_units(lines, headers)
+    return {i: [of_title(bare_symbol(named[i][0])) if i in named else of_all] for i in headers}
+
+
+def _setting(row: Shape, heading: Heading) -> str:
+    """Returns "Level unit,m" as a title; nothing for other rows, or for "Air handling unit,F"."""
+    if not (row.filled[1:] == [row.at(1)] and UNIT_HEADER.fullmatch(row.label)):
+        return ""
+    title, subject = f"{row.label.rstrip(':= ')}: {row.at(1)}", words(row.label).rpartition(" ")[0]
+    is_unit = row.at(1)[1:] or is_general(subject) or subject in map(words, heading.header)
+    return title if is_unit and unit_titles([title]) else ""
+
+
+def _spread_units(
+    row: Shape, heading: Heading, *, is_upper: bool
+) -> Iterator[tuple[int, list[str]]]:
+    cells, last = essence(row), list[str]()
+    if not is_upper and all(cells) and len(cells) >= len(heading.header):
+        return
+    has_facts = is_upper and _has_facts(row)
+    for column, name in enumerate(heading.header[1:], 1):
+        if own := "".join(cells[column : column + 1]):
+            is_anchor = heading.anchor is not None and heading.anchor.column == column
+            is_time = is_anchor or TIME_HEADER.fullmatch(folded(name))
+            units = [own] if row in heading.units and unit_like(own) else _units_in(own)
+            if has_facts and "_" not in own:
+                units = [it for it in units if it != own and not is_mere_word(it)]
+            last = [] if is_time else [of_title(bare_symbol(it)) for it in units]
+        if is_upper or not own:
+            yield column, last
+
+
+def _has_facts(row: Shape) -> bool:
+    """Returns whether a row has keys and values, as "Site,Bar" does."""
+    cells = essence(row)
+    is_heading = UNIT_HEADER.fullmatch(row.label) or row.names_times()
+    return all(cells) and not is_heading and not any(map(_units_in, cells[2::2]))
+
+
+def _units_in(cell: str) -> list[str]:
+    if cell[1:] and read_unit(cell):
+        return [cell]
+    units = "" if numeral_of(cell) else unit_in(cell) or possible_units([cell], {})
+    return [*filter(unit_like, units.split(OR))]

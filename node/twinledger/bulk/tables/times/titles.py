@@ -1,0 +1,51 @@
+"""Finds the dates that a table states above its header."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from twinledger.bulk.questions import FileAnswer
+from twinledger.bulk.tables.time_headers import START_WORDS, TIME_HEADER, order_in, words
+from twinledger.core.inputs.dates import CALENDAR_US, CLOCK, dates_within, parse_clock, parse_date
+from twinledger.core.inputs.times import Time
+from twinledger.core.ledger.patterns import lazy_pattern
+
+_LABEL: Final = lazy_pattern(r"[^\d:=]*")
+_CHARACTERS_MAX: Final = 300
+
+
+def certain_days(titles: Sequence[str]) -> set[int]:
+    """Returns the midnight of each date that can be read in only one way."""
+    dates = (it for title in titles for it in dates_within(title[:_CHARACTERS_MAX]))
+    readings = (_days(each, ("dmy", "mdy", "ymd")) for each in dates)
+    return {each[0] for each in readings if len(each) == 1}
+
+
+def start_answers(
+    titles: Sequence[str], what: str, *, needs_clock: bool = True
+) -> list[FileAnswer]:
+    """Returns the answers for --start: what the titles state, and a blank for `what`."""
+    titles = [each[:_CHARACTERS_MAX] for each in titles]
+    labels = {it: words(_LABEL.findall(it)[0]) for it in titles}
+    starts = [it for it in titles if START_WORDS.search(labels[it])]
+    plain = [it for it in titles if TIME_HEADER.fullmatch(labels[it]) or not labels[it]]
+    text = " ; ".join(starts if any(map(dates_within, starts)) else starts + plain)
+    match, order = CLOCK.search(text), order_in(" ".join(titles))
+    clock = parse_clock(match[0].strip()) if match else None if needs_clock else Time(0)
+    times = [
+        Time(day_us + clock.clock_us, clock.offset_us).isoformat()
+        for date in dates_within(text)[:1]
+        for day_us in _days(date, [order] if order else ("dmy", "mdy"))
+        if clock
+    ]
+    stated = [FileAnswer(f"it starts at {it}, as a title says", {"start": it}) for it in times]
+    return [*stated, FileAnswer(what, {"start": "TIME"}, "TIME")]
+
+
+def _days(date: str, orders: Sequence[str]) -> list[int]:
+    days = dict[int, None]()
+    for order in orders:
+        with suppress(ValueError):
+            if (day_us := parse_date(date, order)) in CALENDAR_US:
+                days[day_us] = None
+    return list(days)

@@ -1,0 +1,218 @@
+"""Executing a block: the pure function every node must agree on."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+
+from twinledger.consensus import BadConfiguration, Configuration
+from twinledger.core.consortium.configuration import CONFIGURATION_KEY, with_votes
+from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.consortium.governance.protocol import (
+    KNOWN_VERSIONS,
+    PROTOCOL_KEY,
+    Protocol,
+    refuse_unknown_protocol,
+)
+from twinledger.core.consortium.members import (
+    CONSORTIUM_KEY,
+    Consortium,
+    consortium_hash,
+    load_consortium,
+)
+from twinledger.core.consortium.recovery.opening import open_epoch
+from twinledger.core.execution.faults import OwnState
+from twinledger.core.execution.judge import BlockJudge
+from twinledger.core.execution.metering import Meter
+from twinledger.core.execution.prepare import Prepared, prepare
+from twinledger.core.execution.results import Block, Execution, Parent, StateReader
+from twinledger.core.execution.trees import update_trees
+from twinledger.core.ledger.canonical import encode
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.header import BlockHeader, header_hash
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.receipt import NOT_CONSUMED_BYTES, receipts_root
+from twinledger.core.ledger.state import Overlay, StateView
+from twinledger.core.ledger.trees.merkle import EMPTY_ROOT, tree_hash
+from twinledger.core.ledger.trees.state_tree import TreeUpdate, update
+from twinledger.core.ledger.trees.state_tree_page import Branch, Page, PageKey
+
+
+def limits_of(state: StateView) -> Limits:
+    """Returns the limits in a state, under which the next block is executed."""
+    return load_consortium(state).limits
+
+
+def step(
+    parent: Parent,
+    state: StateReader,
+    block: Block,
+    chain_id: bytes,
+    *,
+    prepared: Iterable[Prepared] = (),
+    knows: Collection[int] = KNOWN_VERSIONS,
+) -> Execution:
+    """Executes a committed block. The node, recovery, audit and benchmarks all call this.
+
+    The first transaction for which the limits in force leave no room is not executed, and none
+    after it: their ids stay free, and the leader may order them again.
+
+    Args:
+        parent: The block that this one follows.
+        state: The agreed state exactly after the parent.
+        block: The decoded log entry.
+        chain_id: This chain's id.
+        prepared: Transactions that were prepared ahead, for this chain. They only save time: any
+            that is missing, or was prepared under other limits, is prepared here.
+        knows: The protocol versions that this program implements.
+
+    Raises:
+        LedgerError: DATA_DAMAGED if the state is not what execution wrote, PROTOCOL_UNKNOWN if the
+            members agreed on a protocol version that this program does not implement; also
+            anything that the state's reader raises. Nothing in the block can make it raise.
+    """
+    agreed = load_consortium(state)
+    height, time_us = parent.height + 1, max(parent.time_us, block.body.time_us)
+    protocol = refuse_unknown_protocol(state, height, knows)
+    own = OwnState(state)
+    judge = BlockJudge(own, height, time_us, chain_id, agreed, Meter.of(state, height, time_us))
+    for transaction in _candidates(block, prepared, agreed.limits, chain_id):
+        if not judge.has_room_for(transaction):
+            break
+        judge.execute(transaction)
+    if block.configuration is not None:
+        _record_votes(own, judge, block.configuration, parent, chain_id)
+    _count_one_change(judge.draft, state)
+    begun = protocol.after_block(height)
+    if begun is not protocol and judge.draft.changed(PROTOCOL_KEY) is None:
+        judge.draft.put(PROTOCOL_KEY, begun.encode())
+    tree = update_trees(state, Branch(parent.state_root, parent.height), height, judge.draft)
+    return _seal(parent, block, time_us, judge, tree)
+
+
+def _candidates(
+    block: Block, prepared: Iterable[Prepared], limits: Limits, chain_id: bytes
+) -> list[Prepared]:
+    """Returns the transactions within the limits on size, prepared under these limits."""
+    ready = {each.raw: each for each in prepared if each.limits is limits or each.limits == limits}
+    return [ready.get(raw) or prepare(raw, limits, chain_id) for raw in block.within(limits)]
+
+
+def _count_one_change(draft: Overlay, state: StateReader) -> None:
+    """Raises the witness set's number by at most one, however many operations changed the set.
+
+    Proofs lead from set to set through the blocks that changed it, and need consecutive numbers.
+    """
+    leaf = draft.changed(CONSORTIUM_KEY)
+    if leaf is None:
+        return
+    after, number = Consortium.decode(leaf), load_consortium(state).set_number + 1
+    if after.set_number > number:
+        draft.put(CONSORTIUM_KEY, replace(after, set_number=number).encode())
+
+
+def _record_votes(
+    own: OwnState, judge: BlockJudge, payload: bytes, parent: Parent, chain_id: bytes
+) -> None:
+    """Stores a Raft configuration, and records in the consortium's leaf which nodes vote."""
+    try:
+        configuration = Configuration.decode(payload)
+    except BadConfiguration:
+        return  # followers refuse it; if it is in a log anyway, all nodes ignore it alike
+    if configuration.record:
+        _open_epoch(own, judge, configuration, parent, chain_id)
+        return
+    draft = judge.draft
+    draft.put(CONFIGURATION_KEY, encode(payload))
+    previous = load_consortium(draft)
+    after = with_votes(previous, configuration)
+    if after != previous:
+        draft.put(CONSORTIUM_KEY, after.encode())
+
+
+def _open_epoch(
+    own: OwnState, judge: BlockJudge, configuration: Configuration, parent: Parent, chain_id: bytes
+) -> None:
+    """Opens a new epoch from a recovery file. One that the members did not sign has no effect."""
+    above, fork = Overlay(judge.draft), (parent.height, parent.header_hash)
+    opened = own.attempt(open_epoch, above, configuration, fork, chain_id)
+    if isinstance(opened, LedgerError):
+        judge.note_fault(b"", opened)
+        return
+    judge.draft.merge(above)
+
+
+def _seal(
+    parent: Parent, block: Block, time_us: int, judge: BlockJudge, tree: TreeUpdate
+) -> Execution:
+    """Derives the header, and returns it with everything that the block changed."""
+    transactions = block.body.transactions
+    left_over = transactions[len(judge.receipts) :]
+    receipts = tuple(judge.receipts + [NOT_CONSUMED_BYTES] * len(left_over))
+    consortium = judge.draft.changed(CONSORTIUM_KEY)
+    header = BlockHeader(
+        height=parent.height + 1,
+        term=block.term,
+        time_us=time_us,
+        parent_hash=parent.header_hash,
+        transactions_root=tree_hash(transactions),
+        receipts_root=receipts_root(receipts),
+        state_root=tree.root,
+        consortium_hash=consortium_hash(consortium) if consortium else parent.consortium_hash,
+    )
+    header_bytes = header.encode()
+    return Execution(
+        header=header,
+        header_bytes=header_bytes,
+        header_hash=header_hash(header_bytes),
+        transactions=transactions,
+        receipts=receipts,
+        writes={key: judge.draft.changed(key) for key in sorted(judge.draft.entries)},
+        tree=tree,
+        consumed=tuple(judge.consumed),
+        expiries=tuple(judge.expiries),
+        updates=tuple(judge.updates),
+        tallies=dict(sorted(judge.draft.tallies.items())),
+        left_over=left_over,
+        refusals=tuple(judge.refusals),
+        faults=tuple(judge.faults),
+        work=tuple(judge.work.values()),
+    )
+
+
+def genesis_block(genesis: Genesis) -> Execution:
+    """Returns the block at height 0: no transactions, and the writes of the genesis file."""
+    records = genesis.writes()
+    if genesis.protocol > 1:
+        records[PROTOCOL_KEY] = Protocol(genesis.protocol).after_block(0).encode()
+    writes: dict[bytes, bytes | None] = dict(sorted(records.items()))
+    tree = update(_NoPages(), None, 0, writes)
+    header = BlockHeader(
+        height=0,
+        term=0,
+        time_us=genesis.time_us,
+        parent_hash=genesis.chain_id,
+        transactions_root=EMPTY_ROOT,
+        receipts_root=EMPTY_ROOT,
+        state_root=tree.root,
+        consortium_hash=consortium_hash(genesis.consortium.encode()),
+    )
+    header_bytes = header.encode()
+    return Execution(
+        header=header,
+        header_bytes=header_bytes,
+        header_hash=header_hash(header_bytes),
+        transactions=(),
+        receipts=(),
+        writes=writes,
+        tree=tree,
+        consumed=(),
+        updates=(),
+    )
+
+
+class _NoPages:
+    """The page reader for genesis, before which there is no tree."""
+
+    def tree_page(self, key: PageKey) -> Page:
+        raise LedgerError(Code.INTERNAL, f"genesis has no page {key!r} to read")

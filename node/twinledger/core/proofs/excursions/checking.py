@@ -1,0 +1,232 @@
+"""Checks the claim of an excursion, and computes its answer.
+
+The sender chooses the period, the rule and the version. So the answer says where an excursion
+touches the period's edge, and whether the version is shown to have bound the twin in time.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import pairwise
+from typing import Any, Final
+
+from twinledger.core.ledger.errors import Code
+from twinledger.core.ledger.heads.checkpoint import Checkpoint
+from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.names import is_rule_version
+from twinledger.core.proofs.checking.result import CheckedClaim, checked_claim
+from twinledger.core.proofs.checking.trust import errors_as
+from twinledger.core.proofs.claims import ExcursionClaim
+from twinledger.core.proofs.clauses import SERIES, Clause, Judge, is_scalar
+from twinledger.core.proofs.excursions.episodes import Episode, scan
+from twinledger.core.proofs.excursions.legs import check_legs
+from twinledger.core.proofs.excursions.readings import Readings, check_readings
+from twinledger.core.proofs.excursions.records import Records, State
+from twinledger.core.proofs.excursions.result import Excursion, Figures, Since, Terms
+from twinledger.core.proofs.excursions.sentences import shape_of
+from twinledger.core.proofs.series.excerpts import require
+from twinledger.core.proofs.series.gaps import GapKind
+from twinledger.core.proofs.wording.catalogue import sentences
+from twinledger.core.twins.records import Origin
+from twinledger.core.twins.rules.binding import Followed, followed_key
+from twinledger.core.twins.rules.deciding import entry_at, leaf_keys
+from twinledger.core.twins.rules.records import (
+    Acceptance,
+    RuleHead,
+    VersionRecord,
+    acceptance_key,
+    rule_key,
+    split_version_name,
+    version_key,
+)
+from twinledger.core.twins.series.totals import CALENDAR_END_US
+
+STATED_MAX: Final = 1_000
+
+
+def check_excursion(claim: ExcursionClaim, head: Checkpoint) -> CheckedClaim:
+    """Checks the claim of an excursion."""
+    it = read_excursion(claim, head)
+    header = it.records.last.header
+    shape = shape_of(it, later_blocks=head.height - header.height)
+    summary = tuple(sentences("summary[excursion]", shape))
+    discloses = sentences("excursion_disclosure", shape)
+    facts = it.to_json() | {"answer": summary[0], "discloses": discloses}
+    return replace(checked_claim("excursion", header, facts, **shape), summary=summary)
+
+
+def read_excursion(claim: ExcursionClaim, head: Checkpoint) -> Excursion:
+    """Returns what a claim proves. Raises PROOF_INCLUSION, PROOF_STATE and their like."""
+    records = Records(claim, head)
+    is_period = 0 <= claim.from_us < claim.to_us < CALENDAR_END_US
+    is_whole = not (claim.from_us % HOUR_US or claim.to_us % HOUR_US)
+    require(is_period and is_whole and is_rule_version(claim.rule), "its period or rule is wrong")
+    with errors_as(Code.PROOF_STATE):
+        version = VersionRecord.decode(_present(records.last, version_key(claim.rule)))
+        heads = {it.header.height: _head(it, claim.rule, records) for it in records.states}
+    clause = Clause(version.definition)
+    require(claim.alarm in clause.alarms, "its rule does not raise its alarm")
+    is_read = clause.reads(claim.series) if claim.series else not clause.series
+    require(is_read, "its rule does not read its series")
+    readings = check_readings(claim, records, head)
+    legs, entries = check_legs(claim, records)
+    proven = [*_properties(clause, records, readings)]
+    properties = {path: value for path, value, _ in proven}
+    judge = _judge(claim, clause, records, properties)
+    current, recorded = (
+        Figures.of(_episodes(claim, records, readings, judge, it), clause, judge, legs)
+        for it in (False, True)
+    )
+    first = next(iter(recorded.excursions or current.excursions), None)
+    earliest_us = min((us for us, _ in readings.current), default=claim.from_us)
+    start_us = first.start_us if first else earliest_us
+    with errors_as(Code.PROOF_STATE):
+        bound = [*_bindings(claim, version, records, heads)]
+    height = readings.height_before(start_us, start_us + 1)
+    in_force = (
+        origin
+        for state, origin in bound
+        if state.header.height == height or _spans(origin, state, records, start_us, start_us)
+    )
+    since = min(in_force, key=lambda it: it.height, default=None)
+    require(not any(it.values for it in records.states), "it has a record that it does not need")
+    written = {path: origin for path, _, origin in proven}
+    terms = Terms(version.origin, heads[records.last.header.height], since, properties, written)
+    is_changed = _outline(current) != _outline(recorded)
+    parts = (claim, records, clause, terms, judge, readings, legs, entries)
+    return Excursion(*parts, current, recorded if is_changed else None)
+
+
+def _outline(figures: Figures) -> list[tuple[int, int, float | None]]:
+    return [(it.start_us, it.until_us, it.peak) for it in figures.excursions]
+
+
+def _present(state: State, key: bytes) -> bytes:
+    raw = state.take(key)
+    require(raw, f"it lacks the record {key.decode()}")
+    return raw or b""
+
+
+# The clause.
+
+
+def _head(state: State, version: str, records: Records) -> RuleHead:
+    """Only the last state must have the rule's record. Without it, the rule binds nothing."""
+    key = rule_key(split_version_name(version)[0])
+    if key not in state.values and state is not records.last:
+        return RuleHead(0, 0)
+    return RuleHead.decode(_present(state, key))
+
+
+def _bindings(
+    claim: ExcursionClaim, version: VersionRecord, records: Records, heads: dict[int, RuleHead]
+) -> Iterator[tuple[State, Since]]:
+    """Yields each state in which the version binds the twin, and since when that is shown.
+
+    The record of the rules that follow a twin has no origin, so the first state with it counts.
+    """
+    following: Since | None = None
+    (rule, number), scope = split_version_name(claim.rule), version.definition.scope
+    for state in records.states:
+        twin, head = state.twin, heads[state.header.height]
+        accepted = state.values.pop(acceptance_key(rule, twin.owner), None)
+        followed = state.values.pop(followed_key(claim.id), None)
+        is_in_scope = scope in (f"twin/{claim.id}", f"model/{twin.model}") or (
+            scope.startswith("family/") and twin.model.startswith("dtmi:")
+        )
+        if not head.withdrawn < number <= head.latest:
+            continue
+        if followed and claim.rule in Followed.decode(followed).rules:
+            following = following or Since(state.header.height, state.header.time_us)
+            yield state, following
+        if accepted and is_in_scope and (it := Acceptance.decode(accepted)).version == number:
+            yield state, Since(it.origin.height, it.origin.block_time_us)
+
+
+def _spans(
+    origin: Origin | Since, state: State, records: Records, first_us: int, last_us: int
+) -> bool:
+    """Returns whether a record of a state was on the ledger from one time until another."""
+    lasts = state is records.last or state.header.time_us >= last_us
+    return origin.block_time_us <= first_us and lasts
+
+
+def _properties(
+    clause: Clause, records: Records, readings: Readings
+) -> Iterator[tuple[str, Any, Origin]]:
+    """Yields those that were set before the readings were taken or recorded, and then stayed."""
+    times_us = [us for us, _ in readings.current] or [records.last.header.time_us]
+    first_us, last_us = min(times_us), max(times_us)
+    height = readings.height_before(first_us, last_us + 1)
+    for path in clause.properties:
+        leaves = ((it, key) for it in records.states for key in leaf_keys(path) if key in it.leaves)
+        for state, key in leaves:
+            origin = Origin.read(state.leaves[key]["origin"])
+            is_prior = height is not None and origin.height <= height <= state.header.height
+            since_us = origin.block_time_us if is_prior else first_us
+            value = entry_at(state.leaves[key].get("value"), key, path)
+            if _spans(origin, state, records, since_us, last_us) and is_scalar(value):
+                yield path, value, origin
+                break
+
+
+def _judge(
+    claim: ExcursionClaim, clause: Clause, records: Records, properties: dict[str, Any]
+) -> Judge | None:
+    """A sender may state figures only if none can be computed, or if the unit may have changed."""
+    can_compute = clause.is_simple and len(properties) == len(clause.properties)
+    if not claim.stated:
+        require(can_compute, "it lacks the figures of a clause that cannot be evaluated")
+        return Judge(clause, claim.series, properties)
+    is_migrated = len({it.twin.model for it in records.states}) > 1
+    require(is_migrated or not can_compute, "it states figures that can be computed")
+    return None
+
+
+# The episodes.
+
+
+def _episodes(
+    claim: ExcursionClaim,
+    records: Records,
+    readings: Readings,
+    judge: Judge | None,
+    as_recorded: bool,
+) -> list[Episode]:
+    if judge is None:
+        return _stated(claim, readings, as_recorded=as_recorded)
+    gaps = readings.holes
+    # Public readings can lie within a gap. An overhang has the next period's own readings.
+    whole = (*readings.withheld, *(it for it in gaps if it.kind is not GapKind.PRIVATE))
+    holes_us = sorted([*(it.from_us for it in gaps), *(it.to_us for it in whole)])
+    samples = readings.as_recorded() if as_recorded and readings.corrections else readings.current
+    episodes = scan(judge, samples, holes_us)
+    # The series' record says whether it has any reading before the period.
+    span = None if readings.private else records.last.leaves.get(SERIES + claim.series)
+    for it in episodes:
+        it.is_cut_before = it.previous_us is None and not (
+            span and span["earliest_us"] >= claim.from_us
+        )
+    return episodes
+
+
+def _stated(claim: ExcursionClaim, readings: Readings, *, as_recorded: bool) -> list[Episode]:
+    own = [it for it in claim.stated if it.as_recorded == as_recorded]
+    times_us: Sequence[int] = [us for it in own for us in (it.start_us, it.until_us)]
+    is_ordered = all(a <= b for a, b in pairwise([claim.from_us, *times_us, claim.to_us]))
+    require(is_ordered and len(own) <= STATED_MAX, "its stated figures are not of its period")
+    # The first reading after a withheld period may go on with an episode of that period.
+    edges_us, read_us = {claim.from_us}, sorted(us for us, _ in readings.current)
+    shortened_us = [readings.from_us] * (readings.from_us > claim.from_us)
+    for edge_us in (*shortened_us, *(it.to_us for it in readings.withheld)):
+        at = bisect_left(read_us, edge_us)
+        edges_us.update([edge_us, *read_us[at : at + 1]])
+    return [
+        Episode(
+            *(it.start_us, it.until_us, None, it.is_open, it.peak),
+            is_cut_before=it.start_us in edges_us,
+        )
+        for it in own
+    ]

@@ -1,0 +1,196 @@
+"""The reader `custodian`: a series gets one binding for each leg of its twin's custody.
+
+A binding's `readers` always name members, so nodes, mirrors and proofs need not know of custody.
+Its `named` readers still have the word `custodian`, and the next leg is made from them.
+
+A hand-over is never refused for lack of room. The series then goes on without any custodian.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Final
+
+from twinledger.core.consortium.operations.context import Context
+from twinledger.core.ledger.content.reference import READERS_MAX
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import MemberName
+from twinledger.core.ledger.state import StateDraft, StateView
+from twinledger.core.twins import custody, tallies
+from twinledger.core.twins.access_rules import CUSTODIAN
+from twinledger.core.twins.custody import CustodyEntry, CustodyKind
+from twinledger.core.twins.private import bindings, changing
+from twinledger.core.twins.private.bindings import PrivateSeries, PrivateTwin, SeriesBinding
+from twinledger.core.twins.private.collections import Change, Collection, is_custodian
+from twinledger.core.twins.records import TwinRecord
+
+PAST_MAX: Final = 32
+"""The entries that a new binding looks back, and the legs that an unsharing keeps open."""
+BINDINGS_MAX: Final = 192
+_COLLECTIONS_MAX: Final = 48
+_BYTES_MAX: Final = 768 << 10
+"""Hand-overs fill three quarters of a series and of a twin. The rest is for the owner."""
+_ALL_COLLECTIONS_MAX: Final = 128
+_LEG_WORK: Final = 400
+"""The cost of reading an entry, and of a leg with a new collection."""
+_READER_WORK: Final = 10
+LEGS_WORK_MAX: Final = PAST_MAX * (_LEG_WORK + _READER_WORK * READERS_MAX)
+
+
+def resolved(named: Iterable[str], owner: str, custodian: str) -> tuple[str, ...]:
+    """Returns the readers of one custodian's leg. The owner has only those that name it."""
+    readers = set[str]()
+    for each in named:
+        if not is_custodian(each):
+            readers.add(each)
+        elif custodian != owner:
+            readers.add(f"member:{custodian}{each.removeprefix(CUSTODIAN)}")
+    return tuple(sorted(readers))
+
+
+def legs_left(series: PrivateSeries, every: Iterable[PrivateSeries]) -> int | None:
+    """Returns how many more custodians are sure to get a leg; None if the readers name none."""
+    if series.current is None or not series.current.named:
+        return None
+    collections = {it.collection for each in every for it in each.bindings if not it.sold}
+    return max(min(BINDINGS_MAX - len(series.bindings), _COLLECTIONS_MAX - len(collections)), 0)
+
+
+def _leg(it: SeriesBinding, custodian: str) -> SeriesBinding:
+    return replace(it, readers=resolved(it.named, it.owner, custodian), custodian=custodian)
+
+
+def legs_of(
+    state: StateView, twin: TwinRecord, new: SeriesBinding, context: Context
+) -> list[SeriesBinding]:
+    """Returns a new binding, cut at each hand-over in its period if its readers name the custodian.
+
+    Raises:
+        LedgerError: TOO_MANY_SERIES if the period has too many hand-overs.
+    """
+    if not any(map(is_custodian, new.readers)):
+        return [new]
+    record, rest = custody.find_custody(state, twin.twin_id), replace(new, named=new.readers)
+    last, custodian = (0, twin.owner) if record is None else (record.entries, record.custodian)
+    later = list[SeriesBinding]()
+    for number in range(last, 0, -1):
+        (entry,) = custody.load_entries(state, twin.twin_id, [number])
+        if entry.since_us <= new.from_us:
+            break
+        if last - number == PAST_MAX:
+            detail = (
+                f"{twin.twin_id} has over {PAST_MAX} hand-overs and reports in the period of the"
+                " new readers; first make the series private without the reader custodian, and"
+                " then share it with custodian, which counts from then on"
+            )
+            raise LedgerError(Code.TOO_MANY_SERIES, detail)
+        context.budget.charge(_LEG_WORK + _READER_WORK * len(new.readers))
+        if not entry.kind.is_report and entry.since_us < rest.to_us:
+            later.append(_leg(replace(rest, from_us=entry.since_us), custodian))
+            rest = replace(rest, to_us=entry.since_us, ended=context.height)
+        custodian = entry.giver
+    return [_leg(rest, custodian), *reversed(later)]
+
+
+def unshared(it: SeriesBinding, lost: frozenset[str]) -> tuple[tuple[str, ...], frozenset[str]]:
+    """Returns a binding's `named` readers without some, and the present ones that it loses."""
+    named = tuple([each for each in it.named if each not in lost])
+    before, after = (resolved(each, it.owner, it.custodian) for each in (it.named, named))
+    gone = lost.union({*before} - {*after}).intersection(it.present_readers)
+    return named if any(map(is_custodian, named)) else (), gone
+
+
+def losses(it: SeriesBinding, lost: frozenset[str]) -> Iterator[tuple[tuple[str, ...], ...]]:
+    """Yields each list of a binding's readers that an unsharing shortens, before and after it."""
+    for before, gone in ((it.present_readers, unshared(it, lost)[1]), (it.named, lost)):
+        if not it.erased and not gone.isdisjoint(before):
+            yield before, tuple([each for each in before if each not in gone])
+
+
+def hand_over_series(
+    state: StateDraft, twin: TwinRecord, entry: CustodyEntry, context: Context
+) -> None:
+    """Does as `changing.keep_terms` for a hand-over, and gives the receiver the time from then."""
+    if not tallies.private_bytes(state, twin.twin_id):
+        return
+    private = changing.with_kept_terms(state, twin, context, rewrites_series=True)
+    cutting = _Cutting(state, twin.twin_id, private, entry, context)
+    for series in bindings.private_series_of(state, twin.twin_id):
+        cutting.cut(series)
+    if not context.rebuilding:
+        change = Change(context.height, private.number, False)
+        changing.note_in_collections(state, sorted(cutting.sold - {*private.collections}), change)
+    private = replace(private, collections=tuple(cutting.listed))
+    changing.store_twin(state, twin.twin_id, private, context)
+
+
+class _Cutting:
+    """One hand-over's changes to the series of a twin.
+
+    Attributes:
+        listed: The twin's collections.
+        sold: The collections of former owners' bindings that it has changed.
+    """
+
+    def __init__(
+        self,
+        state: StateDraft,
+        twin_id: str,
+        private: PrivateTwin,
+        entry: CustodyEntry,
+        context: Context,
+    ) -> None:
+        self._state, self._twin_id, self._entry, self._context = state, twin_id, entry, context
+        self._size_max = private.sold_size + _BYTES_MAX
+        self.listed, self.sold = [*private.collections], set[str]()
+
+    def cut(self, series: PrivateSeries) -> None:
+        """Cuts each binding that would give the giver a sample from after the hand-over."""
+        after = [*series.bindings]
+        has_room = tallies.private_bytes(self._state, self._twin_id) <= self._size_max
+        for position, it in enumerate(series.bindings):
+            if not it.named or it.closed or it.to_us <= max(it.from_us, self._entry.since_us):
+                continue
+            if it.sold and not self._is_signed_by(it.custodian):  # or a buyer could take the leg
+                continue
+            after[position], parts = self._parts(it, self._entry.receiver)
+            if not (has_room and self._fits(after, parts, BINDINGS_MAX, _COLLECTIONS_MAX)):
+                readers = resolved(it.named, it.owner, it.owner)
+                plain = replace(parts[-1], readers=readers, named=(), custodian="")
+                parts = [replace(plain, from_us=parts[0].from_us)]
+            if self._fits(after, parts, changing.SOLD_BINDINGS_MAX, _ALL_COLLECTIONS_MAX):
+                after += parts
+                self._use(parts[-1])
+            if it.sold:
+                self.sold.add(it.collection)
+        if after != [*series.bindings]:
+            changed = PrivateSeries(series.name, series.number, tuple(after), self._entry.origin)
+            changing.store_series(self._state, self._twin_id, changed, self._context)
+
+    def _is_signed_by(self, giver: str) -> bool:
+        return self._entry.kind is CustodyKind.HAND_OVER and self._entry.giver == giver
+
+    def _parts(
+        self, it: SeriesBinding, receiver: MemberName
+    ) -> tuple[SeriesBinding, list[SeriesBinding]]:
+        """Returns what becomes of a binding, and those that take its samples from now on."""
+        height, cut_us = self._context.height, max(it.from_us, self._entry.since_us)
+        tail = _leg(replace(it, from_us=cut_us, begun=height, handed_us=0), receiver)
+        if not it.ended:
+            return replace(it, to_us=cut_us, ended=height, handed_us=self._context.time_us), [tail]
+        # Moving its end again would change which of its segments count.
+        head = replace(it, to_us=cut_us, begun=height, handed_us=it.to_us)
+        return replace(it, closed=height), [head, tail] if it.from_us < cut_us else [tail]
+
+    def _fits(
+        self, before: list[SeriesBinding], parts: list[SeriesBinding], most: int, collections: int
+    ) -> bool:
+        is_new = not parts[-1].sold and parts[-1].collection not in self.listed
+        return len(before) + len(parts) <= most and not (is_new and len(self.listed) >= collections)
+
+    def _use(self, it: SeriesBinding) -> None:
+        if not it.sold and it.collection not in self.listed:
+            self.listed.append(it.collection)
+        if not self._context.rebuilding:
+            changing.add_collection(self._state, Collection(it.owner, it.readers, it.keep_days))

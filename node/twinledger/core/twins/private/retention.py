@@ -1,0 +1,42 @@
+"""How long the samples of a private series are kept. Each period has its own retention."""
+
+from collections.abc import Callable, Iterable, Sequence
+
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.twins.private.bindings import SeriesBinding
+
+
+@frozen
+class Retention:
+    """The retention of a series' samples from some time on, until the next one begins.
+
+    Attributes:
+        from_us: That time, by the samples' own.
+        keep_days: How long a day's samples are kept; 0 is for ever.
+    """
+
+    from_us: int
+    keep_days: int
+
+
+def retentions_of(bindings: Iterable[SeriesBinding]) -> tuple[Retention, ...]:
+    """Returns the retentions of the periods that are not erased, oldest first."""
+    retentions: list[Retention] = []
+    for each in sorted(bindings, key=lambda it: it.from_us):
+        if each.erased or each.reach_us <= each.from_us:
+            continue
+        if not retentions or retentions[-1].keep_days != each.keep_days:
+            retentions.append(Retention(each.from_us, each.keep_days))
+    return tuple(retentions)
+
+
+def retention_text(retentions: Sequence[Retention], time_text: Callable[[int], str]) -> str:
+    """Returns words such as "for 30 days; for ever before TIME". They are empty if none expires."""
+    if not any(each.keep_days for each in retentions):
+        return ""
+    parts, limit = [], ""
+    for each in reversed(retentions):
+        days = f"{each.keep_days:,} {'day' if each.keep_days == 1 else 'days'}"
+        parts.append(f"for {days if each.keep_days else 'ever'}{limit}")
+        limit = f" before {time_text(each.from_us)}"
+    return "; ".join(parts)

@@ -1,0 +1,198 @@
+"""Plans the changes of properties and relationships that an import's events cause."""
+
+from collections import Counter
+from collections.abc import AsyncIterator, Iterable
+from typing import Any, NamedTuple, TypeAlias
+
+from twinledger.bulk.importing.comparison import Comparison, Write, identity
+from twinledger.bulk.importing.findings import cause_and_detail
+from twinledger.bulk.importing.staging import Staging
+from twinledger.bulk.records import Loss, Position, RelationshipEntry
+from twinledger.client import operations
+from twinledger.client.content.private_paths import overlap
+from twinledger.client.operations import Operation
+from twinledger.client.sending.packing import Cost
+from twinledger.core.inputs.fitting import Slot
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.escapes import path_name, twin_name
+from twinledger.plugins.epcis.documents.facts import (
+    CONTAINS,
+    Fact,
+    Link,
+    facts_of,
+)
+from twinledger.plugins.epcis.importing.log import Entry
+from twinledger.plugins.epcis.importing.outcomes import Outcomes
+from twinledger.plugins.epcis.importing.things import FOREIGN, Thing, Things
+from twinledger.plugins.epcis.importing.vouching import Vouching
+
+_ByTwin: TypeAlias = dict[str, dict[Fact, Position]]
+
+
+class _Change(NamedTuple):
+    operation: Operation
+    kind: str
+    number: int
+    twin_id: str
+    position: Position
+
+
+class Effects:
+    """The state that the events of one comparison change. Nothing else is touched.
+
+    Attributes:
+        stated: By twin, the facts of the files' events that count.
+        withdrawn: Likewise those of the events that the files declare wrong.
+        begun: The relationships that the import stages.
+        ended: Those that it removes.
+        outcomes: The state that follows from the facts.
+        private_paths: The names of the private properties that the events state. They stay.
+    """
+
+    def __init__(
+        self,
+        live: Iterable[Entry],
+        wrong: Iterable[Entry],
+        vouching: Vouching,
+        *,
+        with_properties: bool,
+    ) -> None:
+        self.stated: _ByTwin = _by_twin(live, with_properties=with_properties)
+        self.withdrawn: _ByTwin = _by_twin(wrong, with_properties=True)
+        self.begun: set[Link] = set()
+        self.ended: set[Link] = set()
+        self.private_paths: dict[str, None] = {}
+        self.outcomes: Outcomes = Outcomes(self.stated, self.withdrawn, vouching)
+        self._with_properties = with_properties
+        self._changes: list[_Change] = []
+        self._present = Counter[str]()
+
+    def links(self, things: Things, *, by_recorded: bool = True) -> dict[Link, Position]:
+        """Returns the relationships that the files may begin or end, also by recorded facts."""
+        links: dict[Link, Position] = {}
+        for twin_id, own in (*self.stated.items(), *self.withdrawn.items()):
+            if twin_id not in things:
+                continue
+            facts = [*(things[twin_id].recorded if by_recorded else ()), *own]
+            emptied = {it.get("relationship"): at for it, at in own.items() if not it.get("target")}
+            moves = (it for it in own if it.get("parent") and it.get("action") != "DELETE")
+            moved = next((own[each] for each in moves), None)
+            for fact in facts:
+                name, target = fact.get("relationship"), fact.get("target")
+                if name and target and (position := own.get(fact) or emptied.get(name)):
+                    links.setdefault((twin_id, name, target), position)
+                elif moved and (parent := fact.get("parent")):
+                    links.setdefault((parent, CONTAINS, twin_id), moved)
+            twin = things[twin_id].twin
+            for each in twin.relationships if twin and twin_id in self.stated else ():
+                if each.name in emptied and each.origin.block_time_us <= _last_us(own, each.name):
+                    links.setdefault((twin_id, each.name, each.target_id), emptied[each.name])
+        return links
+
+    async def stage_links(self, things: Things, staging: Staging) -> None:
+        """Stages the relationships that hold, and notes the removal of the others."""
+        stored = {
+            (thing.id, each.name, each.target_id)
+            for thing in things.values()
+            for each in (thing.twin.relationships if thing.twin else ())
+        }
+        stated = {
+            (twin_id, fact.get("relationship"), fact.get("target"))
+            for twin_id, own in self.stated.items()
+            for fact in own
+        }
+        named = self.links(things, by_recorded=False)
+        for link, position in self.links(things).items():
+            if link[0] not in things or link[2] not in things:
+                continue  # an event that is withdrawn creates no twin
+            source, name, target = things[link[0]], link[1], things[link[2]]
+            holds = await self.outcomes.holds(source, name, target, is_stored=link in stored)
+            is_declared = source.id in self.withdrawn or target.id in self.withdrawn
+            if holds and not (link in stored or link in stated or is_declared):
+                continue  # a person has ended it
+            is_ended_by_recorded = link in stored and not holds and link not in named
+            if is_ended_by_recorded and await self.outcomes.is_made_up(source, name, target):
+                continue  # a person has made it
+            if holds != (link in stored) and (loss := await _obstacle(things, link, adds=holds)):
+                staging.add(Loss(loss))
+            elif holds:
+                staging.add(RelationshipEntry(position, *link))
+                self.begun.add(link)
+            elif link in stored:
+                self.ended.add(link)
+                removal = operations.unrelate(*link)
+                self._changes.append(
+                    _Change(removal, "removed_relationships", 1, source.id, position)
+                )
+
+    async def new_values(self, things: Things, thing: Thing, staging: Staging) -> dict[str, Any]:
+        """Returns the properties of a new twin. For an existing one, it notes the change."""
+        if thing.obstacle or thing.fact_obstacle or not self._with_properties:
+            return {}
+        changed = {}
+        async for path, value in self._differences(thing):
+            is_denied = await things.is_denied(thing, f"reported/{path}")
+            if loss := FOREIGN if is_denied else thing.lacks(Slot.REPORTED, path):
+                staging.add(Loss(loss))
+            else:
+                changed[path] = value
+        if thing.twin is None:
+            return changed
+        own = self.stated.get(thing.id) or self.withdrawn.get(thing.id, {})
+        if changed:
+            gone = [path for path, value in changed.items() if value is None]
+            values = {path: value for path, value in changed.items() if value is not None}
+            update = operations.update_twin(thing.id, set=values, delete=gone)
+            position = next(iter(own.values()))
+            self._changes.append(_Change(update, "properties", len(changed), thing.id, position))
+        return {}
+
+    async def _differences(self, thing: Thing) -> AsyncIterator[tuple[str, Any]]:
+        """Yields the paths that get another value, or None."""
+        stored = thing.twin.reported if thing.twin else {}
+        private = {each.path for each in thing.twin.contents} if thing.twin else ()
+        for path, value in (await self.outcomes.values(thing)).items():
+            if any(overlap(f"reported/{path}", each) for each in private):
+                self.private_paths[f"{path_name(path)} of {twin_name(thing.id)}"] = None
+            elif identity(stored.get(path)) != identity(value):
+                yield path, value
+            else:
+                self._present["properties"] += value is not None
+
+    def plan(self, comparison: Comparison) -> None:
+        """Adds the changes of existing twins to a comparison."""
+        comparison.present += self._present
+        comparison.warnings += self.outcomes.warnings
+        if self.private_paths:
+            comparison.losses["values of private properties"] += len(self.private_paths)
+        for operation, kind, number, twin_id, position in self._changes:
+            try:
+                cost = Cost.of(operation, comparison.limits)
+            except LedgerError as error:
+                comparison.refuse(position, *cause_and_detail(error), count=number)
+                continue
+            write = Write(operation.SerializeToString(), cost, kind, number, (twin_id,), position)
+            is_removal = kind == "removed_relationships"  # it makes room for the new ones
+            comparison.plan(comparison.firsts if is_removal else comparison.changes, write)
+
+
+def _by_twin(entries: Iterable[Entry], *, with_properties: bool) -> _ByTwin:
+    facts: _ByTwin = {}
+    for entry in entries:
+        for twin_id, fact in facts_of(entry.event, with_properties=with_properties):
+            facts.setdefault(twin_id, {}).setdefault(fact, entry.position)
+    return facts
+
+
+def _last_us(facts: Iterable[Fact], name: str) -> int:
+    """Returns when a twin was last emptied. That also ends what was related by hand until then."""
+    emptying = (it for it in facts if it.get("relationship") == name and not it.get("target"))
+    return max((each.time_us for each in emptying), default=0)
+
+
+async def _obstacle(things: Things, link: Link, *, adds: bool) -> str:
+    source, name, target = things[link[0]], link[1], things[link[2]]
+    if await things.is_denied(source, f"relationship/{name}/{target.id}"):
+        return FOREIGN
+    of_ends = adds and (source.obstacle or target.obstacle or source.lacks(Slot.RELATIONSHIP, name))
+    return of_ends or source.fact_obstacle

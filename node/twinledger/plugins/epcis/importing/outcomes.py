@@ -1,0 +1,230 @@
+"""Decides one property or relationship by a twin's facts, as far as their writers are trusted.
+
+A fact of a writer without the right is ignored. One whose writer's right is unknown can only keep
+the state as it is. The user hears of both if they matter.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Any, Final, TypeAlias
+
+from twinledger.bulk.importing.comparison import identity
+from twinledger.client.reading.best_effort import some
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.ledger.escapes import path_name, twin_name
+from twinledger.core.ledger.names import Section
+from twinledger.plugins.epcis.documents.facts import (
+    CONTAINS,
+    Fact,
+    in_order,
+    last_parent,
+    targets_of,
+    values_of,
+)
+from twinledger.plugins.epcis.importing.things import Thing, Things
+from twinledger.plugins.epcis.importing.vouching import Vouching, Writers
+
+_Facts: TypeAlias = Mapping[str, Collection[Fact]]
+_Values: TypeAlias = list[tuple[Any, Fact]]
+
+_NOT_RESTORED: Final = (
+    "Not restored, since its writer may lack the right: {}."
+    " If it is true, import the file that states it together with the declaration."
+)
+_IGNORED: Final = (
+    "A recorded fact is ignored, since its writer may lack the right: {}."
+    " If it is true, make that change yourself."
+)
+_OBEYED: Final = (
+    "Not changed, because of a recorded fact whose writer may lack the right: {}."
+    " If your files are right, make that change yourself."
+)
+
+
+class _Links:
+    """The relationships that follow from some of each twin's facts."""
+
+    def __init__(self, facts: Callable[[Thing], Iterable[Fact]]) -> None:
+        self._facts = facts
+        self._targets: dict[str, set[tuple[str, str]]] = {}
+
+    def has(self, source: Thing, name: str, target: Thing) -> bool:
+        if source.id not in self._targets:
+            self._targets[source.id] = targets_of(self._facts(source))
+        is_exclusive = name == CONTAINS and not target.fact_obstacle
+        is_elsewhere = is_exclusive and last_parent(self._facts(target)) not in ("", source.id)
+        return (name, target.id) in self._targets[source.id] and not is_elsewhere
+
+
+class Outcomes:
+    """The state that follows from the recorded facts, with those `stated` and `withdrawn` now."""
+
+    def __init__(self, stated: _Facts, withdrawn: _Facts, vouching: Vouching) -> None:
+        self._stated, self._withdrawn, self._vouching = stated, withdrawn, vouching
+        self._by_all = _Links(self.facts)
+        self._by_possible = _Links(lambda it: self._without(it, vouching[it.id].lacking))
+        self._by_trusted = _Links(lambda it: self._without(it, vouching[it.id].doubted))
+        self._open: set[str] = set()
+        self._contested: set[str] = set()
+        self._doubts = defaultdict[str, list[str]](list)
+
+    @property
+    def warnings(self) -> list[Finding]:
+        """The warnings of the doubtful facts that have mattered."""
+        return [
+            Finding(
+                "NOT_RESTORED" if it == _NOT_RESTORED else "DOUBTFUL_FACT", it.format(some(own))
+            )
+            for it, own in self._doubts.items()
+        ]
+
+    def facts(self, thing: Thing) -> list[Fact]:
+        """Returns the facts that a twin has after the import."""
+        return self._without(thing, ())
+
+    def _without(self, thing: Thing, ignored: Collection[Fact]) -> list[Fact]:
+        wrong = self._withdrawn.get(thing.id, ())
+        kept = (each for each in thing.recorded if each not in wrong and each not in ignored)
+        return [*dict.fromkeys((*kept, *self._stated.get(thing.id, ())))]
+
+    async def prepare(self, things: Things, unlogged: Collection[str]) -> None:
+        """Finds the twins whose state the files leave open, and those where that is news.
+
+        Only the writers of the latter are read at once, so a repeat and a later event need no read.
+        `unlogged` has the digests of the events that the importer has not logged. Another writer
+        may have recorded their facts.
+        """
+        self._contested = self._withdrawn.keys() & things.keys()
+        for twin_id in self._stated.keys() & things.keys():
+            stated, recorded = self._stated[twin_id], {*things[twin_id].recorded}
+            if not (others_us := [it.time_us for it in recorded if it not in stated]):
+                continue
+            latest_us = max(others_us)
+            for fact in stated:
+                is_partial = fact.get("action") == "DELETE" and fact.get("quantity")
+                if is_partial or fact.time_us <= latest_us:
+                    is_new = fact not in recorded or fact.get("event") in unlogged
+                    (self._contested if is_new else self._open).add(twin_id)
+        await self._vouching.read(things[each] for each in self._contested)
+
+    async def holds(self, source: Thing, name: str, target: Thing, *, is_stored: bool) -> bool:
+        """Returns whether a relationship is to exist."""
+        link, ends = (source, name, target), {source.id, target.id}
+        by_all = self._by_all.has(*link)
+        if not (ends & self._contested or (ends & self._open and by_all != is_stored)):
+            return by_all
+        await self._vouching.read((source, target))
+        by_trusted = self._by_trusted.has(*link)
+        holds = by_trusted if by_trusted == self._by_possible.has(*link) else is_stored
+        if holds != by_trusted or holds != by_all:
+            is_declared = by_all and not ends.isdisjoint(self._withdrawn)
+            passed_over = _NOT_RESTORED if is_declared else _IGNORED
+            doubt = _OBEYED if holds != by_trusted else passed_over
+            self._doubt(doubt, *link, self._doubted_writer(*link))
+        return holds
+
+    async def is_untrusted(self, thing: Thing, fact: Fact) -> bool:
+        """Returns whether a fact is not in the files, and its writer is known to lack the right."""
+        if fact in self._stated.get(thing.id, ()):
+            return False
+        await self._vouching.read([thing])
+        return fact in self._vouching[thing.id].lacking
+
+    async def is_made_up(self, source: Thing, name: str, target: Thing) -> bool:
+        """Returns whether only doubted facts have named a relationship in facts."""
+        entries = {("relationship", name), ("target", target.id)}
+        naming = [(source, it) for it in source.recorded if entries.issubset(it.entries)]
+        if name == CONTAINS:
+            naming += [(target, it) for it in target.recorded if it.get("parent") == source.id]
+        for thing, fact in naming:
+            await self._vouching.read([thing])
+            if fact not in self._vouching[thing.id].doubted:
+                return False
+        thing, fact = naming[-1]
+        self._doubt(_IGNORED, source, name, target, self._vouching[thing.id].name(fact))
+        return True
+
+    def _doubt(self, doubt: str, source: Thing, name: str, target: Thing, writer: str) -> None:
+        subject = f"{twin_name(source.id)} {name} {twin_name(target.id)}"
+        self._doubts[doubt].append(f"{subject} (by {writer})")
+
+    def _doubted_writer(self, source: Thing, name: str, target: Thing) -> str:
+        """Names the writer of the latest doubted fact about a relationship."""
+        of_source, of_target = self._vouching[source.id], self._vouching[target.id]
+        named = [
+            (it.time_us, of_source.name(it))
+            for it in of_source.doubted
+            if it.get("relationship") == name and it.get("target") in ("", target.id)
+        ]
+        named += [(it.time_us, of_target.name(it)) for it in of_target.doubted if it.get("parent")]
+        return max(named)[1]
+
+    async def values(self, thing: Thing) -> dict[str, Any]:
+        """Returns the value of each property that the files state or withdraw, or None."""
+        stated = self._stated.get(thing.id, ())
+        new = {*stated}.difference(thing.recorded)
+        facts = _by_path(in_order(self.facts(thing)))
+        undone = _by_path(self._withdrawn.get(thing.id, ()))
+        values = {}
+        for path in _by_path(stated) | undone:
+            own = facts.get(path, [])
+            choice = _Property(thing, path, undone.get(path, []), stated, new)
+            values[path] = choice.value(own, Writers())
+            is_repeated = own and own[-1][1] not in new and own[-1][1] in stated
+            is_contested = thing.id in self._contested
+            if own and (is_contested or (is_repeated and not choice.has(own[-1][0]))):
+                await self._vouching.read([thing])
+                values[path] = self._trusted_value(choice, own, self._vouching[thing.id])
+        return values
+
+    def _trusted_value(self, choice: "_Property", own: _Values, writers: Writers) -> Any:
+        doubted = [it for it in own if it[1] in writers.doubted and it[1] not in choice.stated]
+        ignored = {it for value, it in doubted if it in writers.lacking or not choice.has(value)}
+        value, by_trusted, by_all = (
+            choice.value([it for it in own if it[1] not in left_out], writers)
+            for left_out in (ignored, {it for _, it in doubted}, ())
+        )
+        if doubted and not identity(value) == identity(by_trusted) == identity(by_all):
+            passed_over = _NOT_RESTORED if choice.undone else _IGNORED
+            doubt = _OBEYED if identity(value) != identity(by_trusted) else passed_over
+            self._doubts[doubt].append(f"{choice.name} (by {writers.name(doubted[-1][1])})")
+        return value
+
+
+class _Property:
+    """One property, with the withdrawn facts that state it, and the facts of the files."""
+
+    def __init__(
+        self, thing: Thing, path: str, undone: _Values, stated: Collection[Fact], new: set[Fact]
+    ) -> None:
+        self.name = f"{path_name(path)} of {twin_name(thing.id)}"
+        self.undone, self.stated, self._new = undone, stated, new
+        every = thing.twin.properties if thing.twin else ()
+        own = (it for it in every if (it.section, it.path) == (Section.REPORTED, path))
+        self._stored = next(own, None)
+
+    def has(self, value: Any) -> bool:
+        """Returns whether that is its present value."""
+        return self._stored is not None and identity(self._stored.value) == identity(value)
+
+    def value(self, ordered: _Values, writers: Writers) -> Any:
+        """Returns the value that it has after some facts."""
+        stored, is_given = self._stored, any(self.has(it) for it, _ in (*ordered, *self.undone))
+        if self.undone and (stored is None or is_given):
+            return ordered[-1][0] if ordered else None
+        last = ordered[-1][1] if ordered else None
+        if last in self._new or (last in self.stated and last in writers.doubted):
+            return ordered[-1][0]
+        # An import writes a property before its facts, so a younger one is a person's or a rule's.
+        origin = writers.origins.get(last) if last else None
+        if stored and not (is_given and origin and stored.origin.height <= origin.height):
+            return stored.value
+        return [it for it, fact in ordered if fact in self.stated or self.has(it)][-1]
+
+
+def _by_path(facts: Iterable[Fact]) -> dict[str, _Values]:
+    by_path: dict[str, _Values] = {}
+    for fact in facts:
+        for path, value in values_of(fact).items():
+            by_path.setdefault(path, []).append((value, fact))
+    return by_path

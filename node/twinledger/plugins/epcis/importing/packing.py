@@ -1,0 +1,68 @@
+"""Tells which twins are inside which, as the ledger will have it after the import."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from twinledger.plugins.epcis.documents.facts import CONTAINS
+from twinledger.plugins.epcis.importing.effects import Effects
+from twinledger.plugins.epcis.importing.things import Things
+
+PARTS_MAX: Final = 160
+"""About so many fit one approval."""
+
+
+class Packing:
+    """The contents of the twins that are shipped or received."""
+
+    def __init__(self, things: Things, effects: Effects) -> None:
+        self._things, self._effects = things, effects
+        self._added = defaultdict[str, list[str]](list)
+        for source, name, target in sorted(effects.begun):
+            if name == CONTAINS:
+                self._added[source].append(target)
+
+    async def read(self, twin_ids: Iterable[str]) -> None:
+        """Reads the parts of some twins, but not many more than a hand-over takes."""
+        level, met = {*twin_ids}, set[str]()
+        while level:
+            await self._things.read(level, level)
+            met |= level
+            level = {it for each in level for it in self._inside(each)[:PARTS_MAX]} - met
+
+    def _inside(self, twin_id: str) -> list[str]:
+        twin = self._things[twin_id].twin if twin_id in self._things else None
+        stored = (
+            it.target_id for it in (twin.relationships if twin else ()) if it.name == CONTAINS
+        )
+        kept = (it for it in stored if (twin_id, CONTAINS, it) not in self._effects.ended)
+        return [*dict.fromkeys((*kept, *self._added.get(twin_id, ())))]
+
+    def parts(self, twin_id: str) -> list[str]:
+        """Returns all that a twin contains, and all that those contain."""
+        twin_ids, met = [twin_id], {twin_id}
+        for container in twin_ids:  # the list grows
+            twin_ids += (inside := [it for it in self._inside(container) if it not in met])
+            met.update(inside)
+            if len(twin_ids) > PARTS_MAX + 1:
+                break
+        return twin_ids[1:]
+
+    def outermost(self, twin_ids: Sequence[str]) -> list[str]:
+        """Returns those of some twins that are inside none of the others."""
+        inner = {it for each in twin_ids for it in self.parts(each)}
+        return [each for each in twin_ids if each not in inner] or [*twin_ids[:1]]
+
+    async def has_changed(self, twin_ids: Iterable[str], time_us: int) -> bool:
+        """Returns whether an event after a time has packed or unpacked one of some twins."""
+        outcomes = self._effects.outcomes
+        for thing in (self._things[each] for each in twin_ids if each in self._things):
+            for fact in outcomes.facts(thing):
+                is_move = fact.get("relationship") == CONTAINS and fact.get("action") != "OBSERVE"
+                if (
+                    is_move
+                    and fact.time_us > time_us
+                    and not await outcomes.is_untrusted(thing, fact)
+                ):
+                    return True
+        return False

@@ -1,0 +1,365 @@
+"""Decides which twin each resource belongs to, and whether it is new there. It reads nothing."""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import cache
+from typing import Final, NamedTuple
+
+from twinledger.bulk.importing.comparison import Comparison
+from twinledger.bulk.importing.plan import OnConflict
+from twinledger.bulk.records import Fate, Item
+from twinledger.client.content.series import TOP
+from twinledger.core.inputs.findings import Finding
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.plugins.fhir.documents.reading import Entry
+from twinledger.plugins.fhir.documents.resources import OBSERVATION, Resource, Subject
+from twinledger.plugins.fhir.documents.results import is_void
+from twinledger.plugins.fhir.documents.sensitive import labels_of
+from twinledger.plugins.fhir.documents.versions import Relation, differ_only_in_mentions, relation
+from twinledger.plugins.fhir.importing.withholding import Withholding, label_refusal
+from twinledger.plugins.fhir.stored.dossiers import (
+    RESULTS,
+    Dossier,
+    Version,
+    folder_of,
+    measures_of,
+)
+from twinledger.plugins.fhir.stored.logs import parts_of
+from twinledger.plugins.fhir.stored.register import MENTION, Register
+from twinledger.plugins.fhir.stored.wording import MOVED, sentences
+
+_NO_SUBJECT: Final = "the Observation's subject is no Patient or Device"
+_UNKNOWN: Final = "the subject's urn or identifier is of no known Patient or Device; import it too"
+_AMBIGUOUS: Final = "the subject's urn or identifier is of several Patients or Devices"
+_MIXED: Final = "the subject's reference and its identifier are of different Patients or Devices"
+_ERASED: Final = (
+    "the details or results of the twin, or of one to which this result has moved, were erased, and"
+    " an import does not bring them back"
+)
+_NAMES_ERASED: Final = "the resource names a patient who was erased; take that reference out"
+_SERIES_ERASED: Final = "the series of this test was erased, and an import does not bring it back"
+_UNREADABLE: Final = "this identity may not read all that the twin has, so it cannot compare"
+_CLOSED: Final = "the twin is retired, or another member owns it"
+_OF_DOUBTFUL: Final = "its subject is refused or in conflict, and may be somebody else"
+_OTHER_READERS: Final = (
+    "--for names other readers than the twin's {} have; name those, or first change them with"
+    " twin share or twin unshare"
+)
+_FUTURE: Final = "the time is in the future"
+_CONFLICTS: Final = (Relation.UNORDERED, Relation.DOUBTFUL)
+
+
+class Located(NamedTuple):
+    """A resource with its twin.
+
+    Attributes:
+        entry: The resource in its file.
+        name: Its name among all of its source.
+        twin_id: Its twin; empty if there is a `fault`.
+        fault: Why it has none.
+        others: The other twins on which it depends: those that had it, or a Device's patient.
+    """
+
+    entry: Entry
+    name: str
+    twin_id: str
+    fault: str = ""
+    others: tuple[str, ...] = ()
+
+
+def locate(entries: Sequence[Entry], register: Register) -> list[Located]:
+    """Returns the Patients and Devices, and then the Observations, each in the files' order."""
+    twin_of, aliases = cache(register.twin_of), defaultdict[object, set[str]](set)
+    subjects = [each for each in entries if each.resource.kind != OBSERVATION]
+    for each in subjects:
+        for key in (*each.resource.aliases, (each.position, each.resource.full_url)):
+            aliases[key].add(twin_of(each.resource.name))
+
+    def twins_of(entry: Entry) -> tuple[str, ...]:
+        """A urn of the same bundle counts first, then the import, and then earlier imports."""
+        name, others, *_ = entry.resource.subject or Subject()
+        known = {
+            twin_id
+            for it in others
+            for twin_id in aliases.get((entry.position, it))
+            or aliases.get(it)
+            or register.twins_with(it)
+        }
+        return tuple(sorted(known or ([twin_of(name)] if name else [])))
+
+    def located_observation(entry: Entry) -> Located:
+        located = _located(entry, twins_of(entry), register)
+        names = (entry.resource.subject or Subject()).identifiers
+        known = {
+            it for each in names for it in (*aliases.get(each, ()), *register.twins_with(each))
+        }
+        is_mixed = bool(known) and located.twin_id not in known
+        return Located(entry, located.name, "", _MIXED) if is_mixed else located
+
+    located = [
+        Located(it, it.resource.name, twin_of(it.resource.name), "", twins_of(it))
+        for it in subjects
+    ]
+    observations = (each for each in entries if each.resource.kind == OBSERVATION)
+    return [*located, *map(located_observation, observations)]
+
+
+def _located(entry: Entry, twin_ids: tuple[str, ...], register: Register) -> Located:
+    name = entry.resource.name
+    subject = entry.resource.subject
+    if subject is None and is_void(entry.resource.content):  # it may have lost its subject
+        twin_ids = register.twins_with(name)
+    if len(twin_ids) != 1:
+        fault = _NO_SUBJECT if subject is None else _AMBIGUOUS if twin_ids else _UNKNOWN
+        return Located(entry, name, "", fault)
+    if "#" in name:  # without an id, equal results of two patients are two results
+        name += f"#{twin_ids[0]}"
+    return Located(entry, name, twin_ids[0], "", register.twins_with(name))
+
+
+class Filing:
+    """Adds the new versions to their dossiers.
+
+    Attributes:
+        filed: By twin and name, the entry of each resource that the import has or takes away there.
+        patients: The twin of each Device's patient.
+        obstacle: Returns why a folder of a twin takes nothing from this import, if so.
+    """
+
+    def __init__(
+        self,
+        comparison: Comparison,
+        register: Register,
+        dossiers: Mapping[str, Dossier],
+        readers: tuple[str, ...],
+        located: Iterable[Located],
+        withholding: Withholding,
+    ) -> None:
+        self._comparison, self._register, self._dossiers = comparison, register, dossiers
+        self._readers, self._withholding = readers, withholding
+        self._subject_labels = cache(self._stored_subject_labels)
+        self._last = {each.name: each for each in located if not each.fault}
+        self._doubtful: set[str] = set()
+        self.obstacle: Callable[[str, str], str] = cache(self._obstacle_of)
+        self._bases = cache(self._bases_of)
+        self._erased_series = cache(self._erased_series_of)
+        self.filed: defaultdict[str, dict[str, Entry]] = defaultdict(dict)
+        self.patients: dict[str, str] = {}
+
+    def add(self, located: Located) -> None:
+        """Files one resource, and counts its fate."""
+        entry, accounts = located.entry, self._comparison.accounts
+        if cause := located.fault or self._withheld(located) or self._fault(located):
+            fate = self._refuse(located, cause)
+        else:
+            fate = self._file(located)
+        if fate in (Fate.REFUSED, Fate.CONFLICTS):
+            accounts.add(Item.ENTRIES, fate)
+        else:
+            listed = {Fate.MERGED: "repeated resources", Fate.LEFT_OUT: "older versions"}
+            accounts.add(Item.ENTRIES, fate, 1, listed.get(fate, ""), entry.position)
+
+    def _refuse(self, located: Located, cause: str) -> Fate:
+        self._comparison.refuse(located.entry.exact_position, cause, located.twin_id)
+        return Fate.REFUSED
+
+    def _fault(self, located: Located) -> str:
+        """Returns why a resource cannot even be compared, if so."""
+        dossier, resource = self._dossiers[located.twin_id], located.entry.resource
+        others = [self._dossiers[each] for each in self._register.twins_with(located.name)]
+        if resource.kind != OBSERVATION:
+            others = []
+        if any(it.unreadable or (it.twin and it.twin.partial) for it in (dossier, *others)):
+            return _UNREADABLE
+        if self._is_erased(located, others):
+            return _ERASED
+        if resource.kind == OBSERVATION and located.twin_id in self._doubtful:
+            return _OF_DOUBTFUL
+        if (base := resource.twin_base) and self._bases(located.twin_id) - {base}:
+            self._doubtful |= {located.twin_id} if resource.kind != OBSERVATION else set()
+            return Relation.ANOTHER.value
+        latest_us = self._comparison.compared_at_us + SAMPLE_LEAD_US_MAX
+        return _FUTURE if any(it.time_us > latest_us for it in resource.results) else ""
+
+    def _withheld(self, located: Located) -> str:
+        """Returns why others may not get a resource. A subject's labels hold for its results."""
+        entry, of_subject = located.entry, self._subject_labels(located.twin_id)
+        labels = self._withholding.labels(labels_of(entry.resource) | entry.labels)
+        if entry.resource.kind == OBSERVATION:
+            labels |= of_subject
+        else:
+            of_subject.update(labels)
+        if labels:
+            return label_refusal(sorted(labels))
+        return self._withholding.narrative_refusal(entry.resource)
+
+    def _stored_subject_labels(self, twin_id: str) -> set[str]:
+        return self._withholding.labels(self._dossiers[twin_id].subject_labels())
+
+    def _is_erased(self, located: Located, others: Iterable[Dossier]) -> bool:
+        """Returns whether a resource is an erased patient's, and no other twin has to lose it."""
+        dossier, name = self._dossiers[located.twin_id], located.name
+        if located.entry.resource.kind != OBSERVATION:
+            return any(self._dossiers[it].is_erased for it in (located.twin_id, *located.others))
+        if any(it.stored_of(name) for it in others if it is not dossier):
+            return False
+        # If it has left and is nowhere, nothing can tell that this version is outdated.
+        return dossier.is_erased or (_has_left(dossier, name) and not dossier.stored_of(name))
+
+    def _file(self, located: Located) -> Fate:
+        entry, name, twin_id = located[:3]
+        twin_ids = [*dict.fromkeys([twin_id, *self._register.twins_with(name)])]
+        history = sorted(
+            ((it, each) for each in twin_ids for it in self._dossiers[each].versions.get(name, ())),
+            key=lambda pair: pair[0].revision,
+        )
+        known = [(each, it.resource) for it, each in history if it.resource]
+        outcome = self._relation(located, known) if known else Relation.NEWER
+        if fate := self._unwanted(located, outcome):
+            return fate
+        # After an interruption, an Observation that moves may be in both twins or in neither.
+        former = [each for each in twin_ids[1:] if self._has(each, name)]
+        is_new = outcome is not Relation.SAME or not self._has(twin_id, name)
+        is_erased = self._dossiers[twin_id].is_erased
+        is_closed = any(self.obstacle(each, RESULTS) == _CLOSED for each in former)
+        if cause := _CLOSED * is_closed or (
+            self._hindrance(located) if is_new and not is_erased else ""
+        ):
+            return self._refuse(located, cause)
+        is_repeated, revision = (
+            name in self.filed.get(twin_id, ()),
+            history[-1][0].revision if history else 0,
+        )
+        for each in former:
+            self._dossiers[each].add(Version(name, revision + is_new, None))
+        for each in twin_ids[is_erased:]:
+            self.filed[each][name] = entry
+        if is_erased:
+            self._warn_of_numbers(name, twin_ids[1:])
+            return Fate.CORRECTIONS
+        if not is_new:
+            return Fate.MERGED if is_repeated else Fate.PRESENT
+        version = Version(name, revision + 1, entry.resource, bundle_labels=entry.labels)
+        self._dossiers[twin_id].add(version)
+        self._bases(twin_id).update(filter(None, [entry.resource.twin_base]))
+        self._register.note(twin_id, _indexed(name, entry.resource))
+        if entry.resource.kind != OBSERVATION and len(located.others) == 1:
+            self.patients[twin_id] = located.others[0]
+        return Fate.CORRECTIONS if known else Fate.NEW
+
+    def _warn_of_numbers(self, name: str, twin_ids: Iterable[str]) -> None:
+        """No erasure is to come that would ask for the numbers of an erased patient's result."""
+        names = {
+            (twin_id, TOP + self._register.series_of(twin_id, each))
+            for twin_id in twin_ids
+            for each in measures_of(self._dossiers[twin_id].stored_of(name))
+        }
+        if names:
+            text = "a result moves to an erased patient, and is not stored, but {}. {}"
+            finding = Finding(
+                "STILL_STORED", text.format(*sentences(MOVED, names)), twin=min(names)[0]
+            )
+            self._comparison.warnings += [finding] * (finding not in self._comparison.warnings)
+
+    def _relation(self, located: Located, known: Sequence[tuple[str, Resource]]) -> Relation:
+        """Compares a resource with its known versions, each of which comes after its twin."""
+        versions, last = [each for _, each in known], self._last[located.name]
+
+        def compared(it: Located) -> Relation:
+            is_back = _has_left(self._dossiers[it.twin_id], it.name)
+            has_moved = known[-1][0] != it.twin_id
+            if not has_moved and self._withholding.is_stored_alike(it.entry.resource, versions[-1]):
+                return Relation.SAME
+            return relation(it.entry.resource, versions, has_moved=has_moved, is_back=is_back)
+
+        outcome, resource = compared(located), located.entry.resource
+        if outcome is Relation.UNORDERED and self._names_erased(located):
+            # The sender still has the version from which the reference was taken out here.
+            is_edited = differ_only_in_mentions(resource, versions[-1])
+            outcome = Relation.OLDER if is_edited else outcome
+        is_written = self._comparison.on_conflict is OnConflict.WRITE
+        # Of the versions in one import the last wins, so a second import must not write them again.
+        if is_written and outcome in _CONFLICTS and compared(last) is Relation.SAME:
+            is_known = any(each.json == resource.json for each in versions)
+            return (
+                Relation.OLDER if is_known or last.entry.resource.kind == OBSERVATION else outcome
+            )
+        return outcome
+
+    def _unwanted(self, located: Located, outcome: Relation) -> Fate | None:
+        """Returns the fate of a version that is not taken, and notes its problem."""
+        if outcome in (Relation.SAME, Relation.NEWER):
+            return None
+        if outcome is Relation.OLDER:
+            return Fate.LEFT_OUT
+        if outcome is Relation.ANOTHER:
+            fate = self._refuse(located, outcome.value)
+        elif self._comparison.conflict(
+            located.entry.exact_position, outcome.value, located.twin_id
+        ):
+            return None
+        else:
+            fate = Fate.CONFLICTS
+        if outcome is not Relation.UNORDERED and located.entry.resource.kind != OBSERVATION:
+            self._doubtful.add(located.twin_id)
+        return fate
+
+    def _has(self, twin_id: str, name: str) -> bool:
+        dossier = self._dossiers[twin_id]
+        versions = dossier.versions.get(name)
+        return bool(versions and versions[-1].resource) and not dossier.has_lost(RESULTS)
+
+    def _hindrance(self, located: Located) -> str:
+        """Returns why a resource's twin does not take it, if so."""
+        resource, twin_id = located.entry.resource, located.twin_id
+        if self._names_erased(located):
+            return _NAMES_ERASED
+        if erased := self._erased_series(twin_id):
+            measures = filter(None, (each.measure for each in resource.results))
+            if any(self._register.series_of(twin_id, each) in erased for each in measures):
+                return _SERIES_ERASED
+        return self.obstacle(twin_id, folder_of(resource.kind))
+
+    def _names_erased(self, located: Located) -> bool:
+        """Returns whether a resource newly names an erased patient, other than by a `link`."""
+        resource, patients_of = located.entry.resource, self._register.patients_of
+        named = patients_of(resource) - patients_of(replace(resource, mentions=resource.links))
+        for each in self._dossiers[located.twin_id].versions.get(located.name, [])[-1:]:
+            named -= patients_of(each.resource) if each.resource else set()
+        return any(each.is_erased for each in filter(None, map(self._dossiers.get, named)))
+
+    def _bases_of(self, twin_id: str) -> set[str]:
+        """Returns the server that a twin's resources name for its Patient or Device, if any."""
+        return {each.twin_base for each in self._dossiers[twin_id].present()} - {""}
+
+    def _erased_series_of(self, twin_id: str) -> set[str]:
+        """Returns the series that are erased, unless their erased period takes samples again."""
+        twin = self._dossiers[twin_id].twin
+        records = twin.private_series if twin else ()
+        return {it.name for it in records if all(one.erased or one.from_us for one in it.bindings)}
+
+    def _obstacle_of(self, twin_id: str, folder: str) -> str:
+        """Old settings must not give new results to a reader whom the owner has removed."""
+        if (twin := self._dossiers[twin_id].twin) is None:
+            return ""
+        if twin.retired or twin.owner != self._register.member:
+            return _CLOSED
+        differ = any(each.readers != self._readers for each in parts_of(twin, folder)[-1:])
+        series = (it for it in twin.private_series if it.name.startswith(f"{folder}/"))
+        newest = (it.bindings[-1] for it in series if not it.bindings[-1].erased)
+        differ |= folder == RESULTS and any(
+            {*self._readers} - {*it.present_readers} for it in newest
+        )
+        return _OTHER_READERS.format(folder) if differ else ""
+
+
+def _has_left(dossier: Dossier, name: str) -> bool:
+    """Returns whether an Observation has moved away from a twin."""
+    return any(each.resource is None for each in dossier.versions.get(name, [])[-1:])
+
+
+def _indexed(name: str, resource: Resource) -> Iterable[str]:
+    """Returns the names by which a later import or erasure must find a resource's twin."""
+    own = [name] if resource.kind == OBSERVATION and "#" not in name else []
+    return [*own, *resource.aliases, *(MENTION + each for each in resource.mentions)]

@@ -1,0 +1,135 @@
+"""Stores private values and files, unless their twin has changed since it was compared.
+
+So of two imports at once, one stops before it overwrites the other's key or resources.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from twinledger.bulk.importing.delivery import Delivery
+from twinledger.bulk.importing.standard import Client
+from twinledger.client import operations
+from twinledger.client.content.opening import Opener
+from twinledger.client.content.staging import Source, Stager, Terms, value_sources
+from twinledger.client.operations import Operation
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import Twin
+from twinledger.client.sending.packing import Cost, Room
+from twinledger.core.ledger.content.reference import is_file
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.limits import Limits
+from twinledger.core.ledger.names import member_of
+from twinledger.plugins.fhir.stored.dossiers import KEY_LABEL, RESULTS, Dossier
+from twinledger.plugins.fhir.stored.logs import Log
+from twinledger.plugins.fhir.stored.register import KEY, Register
+
+
+class Update(NamedTuple):
+    """The private values and files that one twin gets.
+
+    `twin` is None if it is yet to be made. `readers` are for its values, and for a new log.
+    """
+
+    twin_id: str
+    twin: Twin | None
+    values: Mapping[str, Any]
+    logs: Sequence[Log]
+    readers: tuple[str, ...]
+    copies: int = 0
+
+    @property
+    def file_count(self) -> int:
+        """The number of its files."""
+        return sum(each.change_count for each in self.logs)
+
+
+async def send_register(
+    client: Client, delivery: Delivery, register: Register, seconds: float | None
+) -> None:
+    """Stores a new key, and what the index has gained."""
+    if member_of(client.writer.sender.signer().identity) != register.member:
+        raise LedgerError(Code.BAD_REQUEST, "the plan has the pseudonyms of another member")
+    if register.twin is None:
+        creation = operations.create_twin(register.twin_id, model=KEY_LABEL)
+        delivery.note_recorded("twins", 1, [await client.writer.commit(creation, seconds)])
+    values = {KEY: register.key} if register.is_new else {}
+    update = Update(register.twin_id, register.twin, values, [register.log], register.readers)
+    if values or update.file_count:
+        await send_update(client, delivery, update, seconds)
+
+
+async def send_update(
+    client: Client, delivery: Delivery, update: Update, seconds: float | None
+) -> None:
+    """Stores the values and then the files, so that a stored resource always has its values."""
+    limits, twin_id = client.session.limits, update.twin_id
+    sources = defaultdict[tuple[str, ...], list[Source]](list)
+    if update.values:
+        changes = operations.update_twin(twin_id, set=update.values).update_twin.changes
+        # In the order of the files, the ledger would show which series are of the same test.
+        sources[update.readers] = sorted(value_sources(changes, limits), key=lambda it: it.path)
+    for log in (each for each in update.logs if each.added):
+        sources[log.readers or update.readers] += log.sources()
+    stager, puts = Stager(client.writer, Opener(client.session)), list[Operation]()
+    for readers, own in sources.items():
+        puts += await stager.stage(twin_id, own, Terms(readers, update.copies, None, None, seconds))
+    version = update.twin.version if update.twin else 1
+    for transaction in _packed(puts, limits):
+        receipt = await _commit(client, twin_id, version, transaction, seconds)
+        version += len(transaction)
+        files = sum(is_file(each.put_content.path) for each in transaction)
+        delivery.note_recorded("files", files, [receipt])
+        delivery.note_recorded("private_values", len(transaction) - files, ())
+
+
+async def destroy_leftovers(
+    client: Client,
+    twin_id: str,
+    names: Collection[str],
+    register: Register,
+    copies: int,
+    seconds: float | None,
+) -> TransactionReceipt | None:
+    """Destroys the `Dossier.leftovers` of some Observations, and the legends that only they had.
+
+    It comes after the corrections, which need those versions to find their samples. The files go
+    last, since they tell a repeated import what is left to do.
+    """
+    await client.session.linearize(seconds)
+    twin = await client.reads.complete_twin(twin_id, seconds)
+    dossier, opener = Dossier(twin_id, twin, [RESULTS]), Opener(client.session)
+    await dossier.read(client.session, opener.holders, seconds)
+    if not (leftovers := dossier.leftovers(names, register.patients_of)):
+        return None
+    unused = {register.series_of(twin_id, each) for each in dossier.destroy(leftovers)}
+    legends = (it for it in twin.contents if it.path.removeprefix("reported/") in unused)
+    erasures = [operations.erase_content(twin_id, it.path) for it in legends if not it.erased]
+    version, log = twin.version, dossier.logs[RESULTS]
+    for transaction in _packed(erasures, client.session.limits):
+        await _commit(client, twin_id, version, transaction, seconds)
+        version += len(transaction)
+    terms = Terms(log.readers, copies, None, None, seconds)
+    changes = await Stager(client.writer, opener).stage(twin_id, [*log.sources()], terms)
+    changes += (operations.erase_content(twin_id, each) for each in log.discarded)
+    return await _commit(client, twin_id, version, changes, seconds)
+
+
+def _packed(changes: list[Operation], limits: Limits) -> Iterator[list[Operation]]:
+    items = ((str(number), Cost.of(it, limits), it) for number, it in enumerate(changes))
+    return Room.of(limits, per_block=2).pack(items)
+
+
+async def _commit(
+    client: Client, twin_id: str, version: int, changes: list[Operation], seconds: float | None
+) -> TransactionReceipt:
+    """Commits changes, if their twin still has a version."""
+    ((_, first),) = changes[0].ListFields()
+    first.expected_version = version
+    try:
+        return await client.writer.commit_all(changes, seconds)
+    except LedgerError as error:
+        if error.code is not Code.VERSION_MISMATCH:
+            raise
+        detail = f"somebody changed {twin_id} meanwhile, perhaps another import"
+        raise LedgerError(error.code, detail) from error

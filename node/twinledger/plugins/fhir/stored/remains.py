@@ -1,0 +1,302 @@
+"""Finds what other twins would keep of a patient who is erased.
+
+The ledger shows no link between these twins; the index does. The erasure waits for a remainder that
+is surely this patient's, and that this identity can remove without the loss of another patient's
+resources. Of any other it only warns.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+
+from twinledger.client import operations
+from twinledger.client.connection.warning import redirected, warn
+from twinledger.client.content.opening import Opener
+from twinledger.client.content.selecting import records_named
+from twinledger.client.content.series import TOP
+from twinledger.client.operations import Operation
+from twinledger.client.plans.writer import Writer
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.series.corrected_hours import sample_identity
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import Twin
+from twinledger.client.series_reads import SeriesReader
+from twinledger.core.inputs.findings import findings
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.core.twins.series.corrections import Correction
+from twinledger.plugins.fhir.documents.resources import OBSERVATION, PATIENT, identifiers_of
+from twinledger.plugins.fhir.stored import wording
+from twinledger.plugins.fhir.stored.dossiers import (
+    DETAILS,
+    FOLDERS,
+    REASON,
+    RESULTS,
+    Dossier,
+    is_patient,
+    measures_of,
+)
+from twinledger.plugins.fhir.stored.logs import parts_of
+from twinledger.plugins.fhir.stored.register import MENTION, Register
+
+
+class Search:
+    """One search. No failure to read may stop an erasure."""
+
+    def __init__(
+        self,
+        writer: Writer,
+        reads: Reads,
+        opener: Opener,
+        register: Register,
+        seconds: float | None,
+    ) -> None:
+        self._writer, self._reads, self._opener, self._seconds = writer, reads, opener, seconds
+        self._register = register
+        self._remains = defaultdict[wording.Kind, set[tuple[str, str]]](set)
+        """By kind, each twin with the name to erase there."""
+        self._obstacles = defaultdict[wording.Kind, set[tuple[str, str]]](set)
+        """Likewise for those that must go first."""
+        self._unread: list[str] = []
+        self._may_be_awaited = False
+        """Whether another patient's erasure may wait for this one, which then must not wait."""
+
+    async def run(self, twin: Twin, folders: Sequence[str]) -> None:
+        """Searches the other twins for the erasure of some folders of one."""
+        try:
+            own = await self._dossier(twin, FOLDERS)
+            names = _names_of(own) if is_patient(twin.id) else set()
+            moved = own.moved_here() if RESULTS in folders else []
+            if not (names or moved):
+                return
+            register = await self._read_register()
+            if register.is_new or twin.id not in _twins_named(register, {*names, *moved}):
+                self._unread.append(f"the key that made {twin.id}")
+                return
+            formers = {it for each in moved for it in register.twins_with(each)}
+            for twin_id in sorted(formers - {twin.id}):
+                with suppress_codes(Code.TWIN_NOT_FOUND):
+                    await self._check_former(await self._twin(twin_id), own, moved)
+            observations = (each for each in own.resources() if each.kind == OBSERVATION)
+            named = {it for each in observations for it in register.patients_of(each)}
+            self._may_be_awaited = DETAILS not in folders and bool(named - {twin.id})
+            is_whole = DETAILS in folders or not parts_of(twin, DETAILS)
+            await self._find_mentions(own, names, FOLDERS if is_whole else (RESULTS,))
+        except LedgerError as error:
+            self._unread.append(error.summary)
+
+    async def keeps_moved_number(self, twin: Twin, series: str) -> bool:
+        """Returns whether a series has the number of a result that has moved away."""
+        try:
+            await self._read_register()
+            return series in await self._keeping(twin, await self._dossier(twin, [RESULTS]))
+        except LedgerError:
+            return False
+
+    async def _read_register(self) -> Register:
+        if self._register.twin is None:
+            await self._register.read(
+                self._writer.session, self._reads, self._opener, self._seconds
+            )
+        return self._register
+
+    async def _twin(self, twin_id: str) -> Twin:
+        return await self._reads.complete_twin(twin_id, self._seconds)
+
+    async def _dossier(self, twin: Twin, folders: Sequence[str]) -> Dossier:
+        dossier = Dossier(twin.id, twin, folders)
+        await dossier.read(self._writer.session, self._opener.holders, self._seconds)
+        self._unread += [twin.id] * bool(dossier.unreadable or twin.partial)
+        return dossier
+
+    async def _check_former(self, twin: Twin, own: Dossier, names: Collection[str]) -> None:
+        dossier = await self._dossier(twin, [RESULTS])
+        if any(map(dossier.stored_of, names)):
+            await self._note(wording.MOVING, twin, RESULTS, _erasures(twin, f"file/{RESULTS}"))
+            return
+        measures = measures_of(it for each in names for it in own.stored_of(each))
+        tests = {self._register.series_of(twin.id, each) for each in measures}
+        for each, is_by_import in (await self._keeping(twin, dossier)).items():
+            if is_by_import or each in tests:
+                erasure = operations.erase_series(twin.id, [each])
+                await self._note(wording.MOVED, twin, TOP + each, [erasure])
+            else:  # it may be a sample that somebody recorded by hand
+                self._remains[wording.CORRECTED].add((twin.id, TOP + each))
+
+    async def _keeping(self, twin: Twin, dossier: Dossier) -> dict[str, bool]:
+        """Returns the series whose corrections have a number that no stored version has.
+
+        With each comes whether an import made such a correction.
+        """
+        has_lost = any(each.erased for each in parts_of(twin, RESULTS))
+        if not has_lost or dossier.unreadable or self._register.is_new:
+            return {}
+        stored, keeping = defaultdict[str, set[bytes]](set), {}
+        for it in (result for each in dossier.resources() for result in each.results):
+            if it.measure:
+                name = self._register.series_of(twin.id, it.measure)
+                stored[name].add(sample_identity(it.time_us, it.value))
+        for name in (each.name for each in twin.private_series):
+            reader = SeriesReader(self._writer.session, self._reads, twin.id, name)
+            with suppress_codes(Code.SERIES_ERASED), redirected(lambda _: None):
+                corrections = await reader.corrections(None, None)
+                if times_us := _times_of_other_numbers(corrections, stored[name]):
+                    own = (
+                        it for each in corrections if each.reason == REASON for it in each.changes
+                    )
+                    keeping[name] = any(each.time_us in times_us for each in own)
+                elif any(it.kind != "erased" for it in (await reader.samples(None, None)).gaps):
+                    self._unread.append(twin.id)
+        return keeping
+
+    async def _find_mentions(self, own: Dossier, names: set[str], folders: Sequence[str]) -> None:
+        register = self._register
+        links = {it for each in own.present() if each.kind == PATIENT for it in each.links}
+        linked = _twins_named(register, links) if DETAILS in folders else set()
+        others = {it for each in names for it in register.twins_with(MENTION + each)}
+        for twin_id in sorted(
+            (linked | others | await self._unindexed(own.twin_id)) - {own.twin_id}
+        ):
+            with suppress_codes(Code.TWIN_NOT_FOUND):
+                twin = await self._twin(twin_id)
+                if twin_id in linked and not all(each.erased for each in twin.contents):
+                    self._remains[wording.LINKED].add((twin_id, "--all"))
+                    continue
+                dossier = await self._dossier(twin, folders)
+                await self._check_observations(twin, dossier, own.twin_id, names)
+                await self._check_details(twin, dossier, own.twin_id, names)
+                for each in await self._keeping(twin, dossier) if twin_id in others else ():
+                    self._remains[wording.CORRECTED].add((twin_id, TOP + each))
+
+    async def _unindexed(self, twin_id: str) -> set[str]:
+        """Returns all twins of the same source, if the index may lack some of their references."""
+        source = _source_of(twin_id)
+        if source not in map(_source_of, self._register.incomplete):
+            return set()
+        request = twin_requests.listing(f"{source}-", self._register.member, "", False, "")
+        return {it.id async for it in self._reads.summaries(request) if _source_of(it.id) == source}
+
+    async def _check_observations(
+        self, twin: Twin, dossier: Dossier, patient_id: str, names: set[str]
+    ) -> None:
+        observations = (each for each in dossier.resources() if each.kind == OBSERVATION)
+        if naming := [each for each in observations if not names.isdisjoint(each.mentions)]:
+            sure = [each for each in naming if patient_id in self._register.patients_of(each)]
+            is_editable = any("#" not in it.name or identifiers_of(it.content) for it in sure)
+            must_wait = sure and not self._may_be_awaited
+            if must_wait and await self._spares_others(twin, dossier, patient_id, is_editable):
+                await self._note(
+                    wording.OBSERVED, twin, RESULTS, _erasures(twin, f"file/{RESULTS}")
+                )
+            else:
+                self._remains[wording.OBSERVED].add((twin.id, RESULTS))
+
+    async def _check_details(
+        self, twin: Twin, dossier: Dossier, patient_id: str, names: set[str]
+    ) -> None:
+        for each in dossier.resources():
+            if each.kind == OBSERVATION or names.isdisjoint(each.mentions):
+                continue
+            is_present = not names.isdisjoint(each.links) and each in dossier.present()
+            if is_present and each.kind == PATIENT:
+                self._remains[wording.LINKED].add((twin.id, "--all"))
+                continue
+            if is_present:
+                is_sure = await self._has_patient(twin, patient_id)
+            else:
+                is_sure = patient_id in self._register.patients_of(each)
+            must_wait = is_sure and await self._spares_others(twin, dossier, patient_id, is_present)
+            if must_wait and await self._may(_erasures(twin, DETAILS)):
+                kind = wording.USING if is_present else wording.NAMED
+                self._obstacles[kind].add((twin.id, DETAILS))
+            else:
+                kind = wording.NAMED if is_sure and not is_present else wording.USED
+                self._remains[kind].add((twin.id, DETAILS))
+
+    async def _spares_others(
+        self, twin: Twin, dossier: Dossier, patient_id: str, is_editable: bool
+    ) -> bool:
+        """Returns whether a twin takes a newer version, or has no other patient's data to lose."""
+        if is_editable and not (twin.retired or any(map(dossier.has_lost, FOLDERS))):
+            return True
+        patients = {*filter(is_patient, [twin.id])}
+        for each in dossier.resources():
+            named = self._register.patients_of(each)
+            if each.links and not named:  # a patient whom no import has brought
+                return False
+            patients |= named
+        try:
+            others = [await self._twin(each) for each in patients - {patient_id}]
+        except LedgerError:
+            return False
+        return all(it.erased for each in others for it in each.contents)
+
+    async def _has_patient(self, device: Twin, patient_id: str) -> bool:
+        """Returns whether a Device surely has this patient.
+
+        Two bundles may share a urn, so the twin that the import took for its patient decides.
+        """
+        for each in (it for it in records_named(device, f"reported/{DETAILS}") if not it.erased):
+            value = (await self._opener.open_one(each.reference, frozenset(), self._seconds)).value
+            if isinstance(value, dict) and value.get("patient", patient_id) != patient_id:
+                return False
+        return True
+
+    async def _note(
+        self, kind: wording.Kind, twin: Twin, name: str, erasures: list[Operation]
+    ) -> None:
+        """Notes a remainder. It must go first if there are erasures, and they are allowed."""
+        is_obstacle = erasures and await self._may(erasures)
+        (self._obstacles if is_obstacle else self._remains)[kind].add((twin.id, name))
+
+    async def _may(self, erasures: list[Operation]) -> bool:
+        try:
+            await self._writer.sender.simulate(erasures, self._seconds)
+        except LedgerError:
+            return False
+        return True
+
+    def conclude(self, twin_id: str) -> None:
+        """Raises for something that must go first, and warns of all else."""
+        for kind, names in self._obstacles.items():
+            detail, step = wording.sentences(kind, names)
+            raise LedgerError(Code.BAD_REQUEST, detail, next_step=step)
+        texts = [". ".join(wording.sentences(*each)) for each in self._remains.items()]
+        if self._unread:
+            texts.append(wording.unread_sentence({*self._unread}))
+        warn(findings("STILL_STORED", texts, twin=twin_id))
+
+
+def _erasures(twin: Twin, name: str) -> list[Operation]:
+    paths = (each.path for each in records_named(twin, name) if not each.erased)
+    return [operations.erase_content(twin.id, each) for each in paths]
+
+
+def _times_of_other_numbers(corrections: Sequence[Correction], stored: set[bytes]) -> set[int]:
+    """Returns the times of the changed samples that did not begin as one of the stored ones."""
+    known, times_us = set(stored), set[int]()
+    for it in (it for each in corrections for it in each.changes):
+        if sample_identity(it.time_us, it.old) in known:
+            known.add(sample_identity(it.time_us, it.new))
+        else:
+            times_us.add(it.time_us)
+    return times_us
+
+
+def _names_of(patient: Dossier) -> set[str]:
+    """Returns the names of a patient, also if only its Observations have come."""
+    names = set[str]()
+    for each in patient.resources():
+        if each.subject:
+            names |= {each.subject.name, *each.subject.aliases}
+        elif each.kind == PATIENT:
+            names |= {each.name, *each.aliases}
+    return names - {""}
+
+
+def _source_of(twin_id: str) -> str:
+    return twin_id.rsplit("-", 2)[0]
+
+
+def _twins_named(register: Register, names: set[str]) -> set[str]:
+    """Returns the twins that some names lead to. They need not exist."""
+    twin_ids = {register.twin_of(each) for each in names if each.startswith(PATIENT)}
+    return twin_ids | {it for each in names for it in register.twins_with(each)}

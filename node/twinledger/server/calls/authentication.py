@@ -1,0 +1,308 @@
+"""Authenticates and authorizes a caller, by the call's token and the newest agreed state.
+
+A refused caller learns nothing else: not the chain, the node, or whether an identity exists. An
+admitted caller is checked again for every message of a stream, so revocation ends open streams.
+"""
+
+import re
+import time
+from collections import OrderedDict
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass, field
+from typing import Final
+
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION, load_protocol
+from twinledger.core.consortium.identities import IdentityRecord, find_identity
+from twinledger.core.consortium.members import Consortium, load_consortium
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.names import IdentityName
+from twinledger.core.ledger.read_token import (
+    KNOWS_CUSTODY_METADATA,
+    METADATA_KEY,
+    PROTOCOL_METADATA_KEY,
+    UNKNOWN_SIGNER,
+    ReadToken,
+)
+from twinledger.core.ledger.roles import Role
+from twinledger.core.twins.visibility import Visibility
+from twinledger.server.calls.admission_control import CallSender
+from twinledger.server.calls.methods import Audience, require_audience
+from twinledger.server.calls.readers import SHARED_MAX
+from twinledger.server.clock import Clock
+from twinledger.server.storage.chain.reader import ChainReader
+from twinledger.server.storage.chain.store import ChainStore
+
+_TOKENS_KEPT: Final = 4096
+"""The size of the cache of tokens with checked signatures. A client reuses a token for a while."""
+
+_PROTOCOL_NUMBER: Final = re.compile("[1-9][0-9]{0,8}")
+
+_REFLECTION: Final = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"
+_OWN_METHODS: Final = "/twinledger.v1.", "/grpc.health.v1."
+
+_BURST_SECONDS: Final = 2.0
+"""The size of a bucket, in seconds of the allowed rate."""
+_IDENTITIES_KEPT: Final = 16_384
+"""The most buckets in memory. An identity whose bucket was dropped starts with a full one."""
+
+
+@dataclass(slots=True)
+class _Bucket:
+    level: float
+    filled_at_s: float
+
+
+@dataclass(slots=True)
+class Rates:
+    """The buckets of all callers of this node."""
+
+    clock_s: Callable[[], float] = time.monotonic
+    _buckets: "OrderedDict[IdentityName, _Bucket]" = field(default_factory=OrderedDict)
+
+    def take(self, identity: IdentityName, count: int, per_second: int) -> int:
+        """Takes up to `count` tokens from an identity's bucket; returns how many it took."""
+        bucket = self._filled(identity, per_second)
+        passed = min(count, int(bucket.level))
+        bucket.level -= passed
+        return passed
+
+    def refusal(self, identity: IdentityName, per_second: int) -> LedgerError:
+        """Returns the RATE_LIMITED error, which says when the next request is allowed."""
+        missing = 1.0 - self._filled(identity, per_second).level
+        after_us = max(1, int(missing / per_second * 1e6))
+        detail = f"at most {per_second} requests a second"
+        return LedgerError(Code.RATE_LIMITED, detail, retry_after_us=after_us)
+
+    def _filled(self, identity: IdentityName, per_second: int) -> _Bucket:
+        now_s, most = self.clock_s(), max(1.0, _BURST_SECONDS * per_second)
+        bucket = self._buckets.get(identity)
+        if bucket is None:
+            bucket = self._buckets[identity] = _Bucket(most, now_s)
+            if len(self._buckets) > _IDENTITIES_KEPT:
+                self._buckets.popitem(last=False)
+        self._buckets.move_to_end(identity)
+        bucket.level = min(most, bucket.level + (now_s - bucket.filled_at_s) * per_second)
+        bucket.filled_at_s = now_s
+        return bucket
+
+
+@dataclass(slots=True)
+class Authenticator:
+    """Admits the callers of one node. Used by the event loop only."""
+
+    chain: ChainStore
+    chain_id: bytes
+    node_id: str
+    member: str
+    """The member that runs this node."""
+    clock: Clock
+    rates: Rates = field(default_factory=Rates)
+    known_height: int = 0
+    """A height that the ledger is known to have reached. Until then this node may lack a key."""
+    obstacle: Callable[[], str] = str
+    """Returns a sentence on why this node cannot catch up, if it knows."""
+    block_time: tuple[int, int] = (-1, 0)
+    """The height that was read last, and its time. Reader threads replace it as a whole."""
+    _checked: "OrderedDict[bytes, tuple[ReadToken, bytes]]" = field(default_factory=OrderedDict)
+    _names_in: tuple[Consortium, frozenset[str]] | None = None
+
+    def enter(
+        self, method: str, audience: Audience, metadata: Collection[tuple[str, str | bytes]]
+    ) -> "Caller":
+        """Returns the authenticated caller, and counts the call against its rate limit.
+
+        Raises:
+            LedgerError: TOKEN_MISSING, TOKEN_REFUSED, TOKEN_EXPIRED, TIME_UNCERTAIN,
+                IDENTITY_REVOKED, IDENTITY_NOT_VALID, ACCESS_DENIED, RATE_LIMITED,
+                HEIGHT_NOT_REACHED or BAD_REQUEST.
+        """
+        record = self._authenticate(_token_in(metadata), method)
+        require_audience(audience, record, self.member)
+        caller = Caller(self, record, audience, _protocol_in(metadata))
+        if caller.protocol < NEWEST_VERSION:
+            caller.knows_custody = any((k, v) == KNOWS_CUSTODY_METADATA for k, v in metadata)
+        caller.take_one()
+        return caller
+
+    def recheck(self, caller: "Caller") -> None:
+        """Refuses a caller that was revoked, or whose key or role changed, since its admission."""
+        record = find_identity(self.chain.newest, caller.record.identity)
+        if record is None or record.public_key != caller.record.public_key:
+            raise LedgerError(Code.TOKEN_REFUSED, "its key was changed")
+        self._check_valid(record)
+        require_audience(caller.audience, record, self.member)
+        caller.record = record
+
+    def consortium(self) -> Consortium:
+        """Returns the consortium as this node has executed it."""
+        return load_consortium(self.chain.newest)
+
+    def _authenticate(self, raw: bytes, method: str) -> IdentityRecord:
+        cached = self._checked.get(raw)
+        token = cached[0] if cached else ReadToken.parse(raw)
+        # Tools such as grpcurl send one set of headers with a call and with the reflection for it.
+        if method == _REFLECTION and token.method.startswith(_OWN_METHODS):
+            method = token.method
+        token.check(self.chain_id, self._names(), method)
+        self._check_time(token)
+        record = find_identity(self.chain.newest, token.identity)
+        if record is None:
+            raise self._unknown_signer()
+        if cached is None or cached[1] != record.public_key:
+            try:
+                token.check_signature(record.public_key)
+            except LedgerError:
+                raise self._unknown_signer() from None
+            self._cache(raw, token, record.public_key)
+        self._check_valid(record)
+        return record
+
+    def _unknown_signer(self) -> LedgerError:
+        if self.known_height and (self.chain.applied_height or 0) < self.known_height:
+            detail = "it is still catching up, and does not know the caller yet"
+            detail = f"{detail}. {self.obstacle()}".rstrip(". ")
+            return LedgerError(Code.HEIGHT_NOT_REACHED, detail)
+        return LedgerError(Code.TOKEN_REFUSED, UNKNOWN_SIGNER)
+
+    def _check_time(self, token: ReadToken) -> None:
+        try:
+            token.check_time(self.clock.real_us(), self.clock.source)
+        except LedgerError as error:
+            if self.clock.is_comparing() and len(self.consortium().peers) > 1:
+                raise LedgerError(Code.TIME_UNCERTAIN, error.detail) from error
+            raise
+
+    def _check_valid(self, record: IdentityRecord) -> None:
+        if record.revoked:
+            raise LedgerError(Code.IDENTITY_REVOKED, record.identity)
+        if not record.valid_at(self.clock.now_us()):
+            raise LedgerError(Code.IDENTITY_NOT_VALID, record.identity)
+
+    def _cache(self, raw: bytes, token: ReadToken, public_key: bytes) -> None:
+        self._checked[raw] = token, public_key
+        if len(self._checked) > _TOKENS_KEPT:
+            self._checked.popitem(last=False)
+
+    def _names(self) -> frozenset[str]:
+        """Returns the names that a token may use for this node: its id and its client address."""
+        consortium = self.consortium()
+        if self._names_in is None or self._names_in[0] is not consortium:
+            own = [node for _, node in consortium.peers if node.node_id == self.node_id]
+            names = frozenset([self.node_id, *(node.client_address for node in own)])
+            self._names_in = consortium, names
+        return self._names_in[1]
+
+
+@dataclass(slots=True)
+class Caller:
+    """An authenticated caller.
+
+    Attributes:
+        record: Its identity record in the newest state.
+        audience: The audience of the method that it calls.
+        protocol: The newest protocol version that it understands.
+        knows_custody: Whether it understands custody all the same, if it lacks protocol 3.
+    """
+
+    _authenticator: Authenticator
+    record: IdentityRecord
+    audience: Audience
+    protocol: int = NEWEST_VERSION
+    knows_custody: bool = False
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the ledger has protocol 2 or a later one, and it understands only protocol 1.
+
+        Ask after reading: the answer can only change from False to True.
+        """
+        return self._lacks(2)
+
+    @property
+    def lacks_protocol_3(self) -> bool:
+        """The same for protocol 3."""
+        return self._lacks(3)
+
+    def _lacks(self, version: int) -> bool:
+        if self.protocol >= version:
+            return False
+        chain = self._authenticator.chain
+        return load_protocol(chain.newest).at((chain.applied_height or 0) + 1) >= version
+
+    @property
+    def sender(self) -> CallSender:
+        """The account to which its calls and reads are charged."""
+        # Admins are a party of their own, so devices cannot crowd out those who may revoke them.
+        party = self.record.member, self.record.role is Role.ADMIN
+        return CallSender(self.record.identity, party, self.recheck)
+
+    def recheck(self) -> None:
+        """Refuses the caller if it has lost its rights; see `Authenticator.recheck`."""
+        self._authenticator.recheck(self)
+
+    def now_us(self) -> int:
+        """Returns the node's time."""
+        return self._authenticator.clock.now_us()
+
+    def block_time_us(self, state: ChainReader) -> int:
+        """Returns the time of a state's newest block, which most reads in a row share."""
+        height, known = state.applied_height or 0, self._authenticator.block_time
+        if known[0] != height:
+            known = self._authenticator.block_time = height, state.header(height).time_us
+        return known[1]
+
+    def take(self, count: int) -> int:
+        """Counts up to `count` requests against the rate limit; returns how many are allowed."""
+        return self._authenticator.rates.take(self.record.identity, count, self._per_second)
+
+    def refusal(self) -> LedgerError:
+        """Returns the RATE_LIMITED error, which says when the next request is allowed."""
+        return self._authenticator.rates.refusal(self.record.identity, self._per_second)
+
+    def take_one(self) -> None:
+        """Counts one request against the rate limit, or raises RATE_LIMITED."""
+        if not self.take(1):
+            raise self.refusal()
+
+    def take_shared(self, count: int) -> int:
+        """Counts the reads that share a call against the rate limit; returns how many are allowed.
+
+        The call itself has been counted, and pays for the first.
+
+        Raises:
+            LedgerError: BAD_REQUEST for more than SHARED_MAX.
+        """
+        if count > SHARED_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"at most {SHARED_MAX} twins at once")
+        return 1 + self.take(count - 1) if count else 0
+
+    @property
+    def _per_second(self) -> int:
+        return self._authenticator.consortium().limits.max_requests_per_s
+
+
+def visibility_of(caller: Caller, state: ChainReader) -> Visibility[ChainReader]:
+    """Returns the twins of a state as a caller may see them. Every read of twins goes through it.
+
+    Raises the errors of `Caller.recheck`.
+    """
+    caller.recheck()
+    return Visibility(state, caller.record, max(caller.now_us(), caller.block_time_us(state)))
+
+
+def _protocol_in(metadata: Iterable[tuple[str, str | bytes]]) -> int:
+    for key, value in metadata:
+        if key == PROTOCOL_METADATA_KEY:
+            if not isinstance(value, str) or not _PROTOCOL_NUMBER.fullmatch(value):
+                raise LedgerError(Code.BAD_REQUEST, f"{key} is a version's number, such as 2")
+            return int(value)
+    return 1
+
+
+def _token_in(metadata: Iterable[tuple[str, str | bytes]]) -> bytes:
+    tokens = [value for key, value in metadata if key == METADATA_KEY]
+    if not tokens:
+        raise LedgerError(Code.TOKEN_MISSING)
+    if len(tokens) > 1 or not isinstance(tokens[0], bytes):
+        raise LedgerError(Code.TOKEN_REFUSED, "a call carries one token")
+    return tokens[0]

@@ -1,0 +1,65 @@
+"""Asks running nodes for their status, each directly and without failing over to another."""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Final
+
+from twinledger.client import Identity, NodeStatus, Profile
+from twinledger.client.internal.connection import (
+    Attempts,
+    Deadline,
+    Endpoint,
+    Nodes,
+    ReadTokens,
+    RemoteNode,
+    endpoints_of,
+)
+from twinledger.client.internal.reading import ask_consortium, read_status
+from twinledger.core.ledger import names
+from twinledger.core.ledger.errors import LedgerError
+
+_ANSWER_S: Final = 3.0
+"""The timeout for each other node; a hostile one may never answer."""
+
+
+async def ask_status(
+    endpoints: Sequence[Endpoint], identity: Identity | None, seconds: float
+) -> NodeStatus:
+    """Returns the status of the one node that has these endpoints.
+
+    Raises:
+        LedgerError: the node's error; CONNECTION_LOST if it does not answer.
+    """
+    tokens = ReadTokens(identity)
+    nodes = Nodes(endpoints, tokens)
+
+    async def attempt(node: RemoteNode, seconds: float) -> NodeStatus:
+        if not tokens.chain_id:
+            tokens.learn_chain((await ask_consortium(node, seconds)).chain_id)
+        return await read_status(node, seconds)
+
+    try:
+        return await Attempts(nodes, Deadline(seconds)).run(attempt)
+    finally:
+        await nodes.close()
+
+
+async def shut_out_by_others(
+    name: str, trusted: Profile, identity: Identity | None
+) -> dict[str, Sequence[str] | None]:
+    """Returns the members that each other node shuts out; None for a node that does not answer."""
+    endpoints = defaultdict[str, list[Endpoint]](list)
+    for each in endpoints_of(trusted):
+        if name not in (each.node_id, each.address):
+            endpoints[each.node_id].append(each)
+
+    async def ask(of_node: Sequence[Endpoint]) -> Sequence[str] | None:
+        try:
+            status = await ask_status(of_node, identity, _ANSWER_S)
+        except LedgerError:
+            return None
+        return [name for name in status.shut_out if names.is_name(name)]  # untrusted text
+
+    answers = await asyncio.gather(*map(ask, endpoints.values()))
+    return dict(zip(endpoints, answers, strict=True))

@@ -1,0 +1,243 @@
+"""Parsing and signature checks: in threads, ahead of execution, once per transaction and node.
+
+libsodium releases the interpreter lock while it verifies, so the checks overlap with other work. A
+transaction is prepared when it arrives from a client or in a leader's entry, whichever is first,
+and collected when its block is executed. The cache is bounded; evicted transactions are prepared
+again.
+
+Submitters take turns at the threads, as they do in the pool. The transactions of a block wait for
+at most one turn of each submitter, however much these submit. Transactions that nobody waits for
+any more are not prepared: otherwise callers could leave more behind than fits in memory.
+"""
+
+import asyncio
+import threading
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import Executor, Future
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Final
+from weakref import ref
+
+from twinledger.core.execution.prepare import Prepared, prepare_all
+from twinledger.core.ledger.limits import Limits
+from twinledger.server.ordering.fair_queue import Account, FairQueue
+
+CHUNK = 32
+"""The most transactions that a thread takes at a time: enough to make the hand-over cheap."""
+MAX_INLINE = 2
+"""Up to this many are prepared inline by the caller, which is cheaper than using a thread."""
+MAX_INLINE_BYTES = 2 << 10
+"""The size limit for inline work: parsing 1 KiB may block the event loop for over 1 ms."""
+MAX_KEPT_BYTES = 128 << 20
+READ_FACTOR = 20
+"""A parsed transaction takes up to this many times its bytes, as a value of empty lists does."""
+
+BLOCKS: Final = Account((), ())
+"""The account for the transactions of blocks. It is charged nothing, so its turn never ends."""
+_TURN: Final = 64 << 10
+"""The bytes that are prepared for one party per turn."""
+_CHECK_BYTES: Final = 1 << 10
+"""Verifying a signature takes about as long as parsing this many bytes."""
+
+Begun = tuple[Future[list[Prepared]], int]
+"""The future that will hold a prepared transaction, and its position in the result."""
+
+
+@dataclass(slots=True, eq=False, weakref_slot=True)
+class _Chunk:
+    """Transactions that one thread prepares, one after the other."""
+
+    raws: Sequence[bytes]
+    limits: Limits
+    account: Account
+    prepared: Future[list[Prepared]] = field(default_factory=Future)
+    callers: int = 0
+    """The number of callers that wait for it, not counting blocks."""
+
+
+def is_little(raws: Sequence[bytes]) -> bool:
+    """Returns whether transactions are so few and small that no thread should be asked."""
+    return len(raws) <= MAX_INLINE and sum(map(len, raws)) <= MAX_INLINE_BYTES
+
+
+def _chunks(raws: Iterable[bytes]) -> Iterator[list[bytes]]:
+    """Splits transactions so that nobody waits long for a thread: a large one may take 0.1 s."""
+    chunk, size = list[bytes](), 0
+    for raw in raws:
+        if chunk and (len(chunk) == CHUNK or size + len(raw) > _TURN):
+            yield chunk
+            chunk, size = [], 0
+        chunk.append(raw)
+        size += len(raw)
+    if chunk:
+        yield chunk
+
+
+def _futures(begun: Iterable[Begun]) -> Iterable[Future[list[Prepared]]]:
+    """Returns the futures of transactions, each once and in order."""
+    return dict(begun)
+
+
+def _results(begun: Sequence[Begun]) -> list[Prepared]:
+    """Returns the prepared transactions, blocking as needed."""
+    chunks = {future: future.result() for future in _futures(begun)}
+    return [chunks[future][position] for future, position in begun]
+
+
+@dataclass(slots=True)
+class Preparation:
+    """Prepared transactions by their bytes. Called from the event loop and the executing thread."""
+
+    executor: Executor
+    limits: Callable[[], Limits]
+    chain_id: bytes
+    _lock: threading.Lock = field(default_factory=threading.Lock)
+    _kept: "OrderedDict[bytes, Begun]" = field(default_factory=OrderedDict)
+    """The transactions that are prepared or being prepared."""
+    _kept_bytes: int = 0
+    """An upper bound of their memory once they are parsed."""
+    _begun: dict[bytes, Begun] = field(default_factory=dict)
+    """The transactions that wait for a thread. They take only their raw bytes, which open calls and
+    blocks hold anyway. They are never evicted, or they would be prepared twice.
+    """
+    _turns: FairQueue[_Chunk] = field(default_factory=lambda: FairQueue(_TURN))
+    _waiting: dict[Future[list[Prepared]], _Chunk] = field(default_factory=dict)
+    """The chunks that wait for a thread, by their future."""
+    _submitted: int = 0
+    """Tasks submitted to the executor and not yet started: at least one per waiting chunk."""
+
+    def start(self, raws: Iterable[bytes], account: Account = BLOCKS) -> list[Begun]:
+        """Starts preparing the transactions that are new, and returns a handle for each of `raws`.
+
+        `account` identifies the submitter.
+        """
+        wanted = list(raws)
+        with self._lock:
+            kept, queued = self._kept, self._begun
+            fresh = [raw for raw in dict.fromkeys(wanted) if raw not in kept and raw not in queued]
+            if is_little(fresh):
+                self._prepare_here(fresh)
+            else:
+                limits = self.limits()
+                for chunk in _chunks(fresh):
+                    self._start_chunk(_Chunk(chunk, limits, account))
+            begun = [kept.get(raw) or queued[raw] for raw in wanted]
+            if account == BLOCKS and self._waiting:
+                self._prioritize(_futures(begun))
+            self._evict()
+        return begun
+
+    @contextmanager
+    def awaited(self, begun: Iterable[Begun]) -> Iterator[None]:
+        """Keeps these transactions queued while the caller waits for them. For the event loop.
+
+        A chunk that has not started when its last caller leaves is abandoned, unless a block needs
+        it. No finished result is referenced here: a parsed transaction may take fifty times its
+        size.
+        """
+        with self._lock:
+            futures = _futures(begun)
+            chunks = [ref(self._waiting[future]) for future in futures if future in self._waiting]
+            self._count(chunks, 1)
+        del begun, futures
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._count(chunks, -1)
+
+    async def prepared(self, raws: Sequence[bytes], account: Account) -> list[Prepared]:
+        """Returns the prepared transactions of a submitter. For the event loop."""
+        # Keep the handles until all are done: large transactions evict each other from the cache,
+        # and the event loop must not block on a thread.
+        begun = self.start(raws, account)
+        futures = [each for each in _futures(begun) if not each.done()]
+        if futures:
+            with self.awaited(begun):
+                for future in reversed(futures):  # the last first, to be woken only once
+                    if not future.done():
+                        # Other callers and execution may wait for it too, so do not cancel it.
+                        await asyncio.shield(asyncio.wrap_future(future))
+        return _results(begun)
+
+    def collect(self, raws: Iterable[bytes]) -> list[Prepared]:
+        """Returns the prepared transactions, blocking as needed. Not for the event loop."""
+        return _results(self.start(raws))
+
+    def forget(self, raws: Iterable[bytes]) -> None:
+        """Drops transactions whose block has been executed, or which nobody will propose."""
+        with self._lock:
+            for raw in raws:
+                self._begun.pop(raw, None)
+                if self._kept.pop(raw, None):
+                    self._kept_bytes -= READ_FACTOR * len(raw)
+
+    def _prepare_here(self, fresh: list[bytes]) -> None:
+        for raw in fresh:
+            done: Future[list[Prepared]] = Future()
+            done.set_result(prepare_all((raw,), self.limits(), self.chain_id))
+            self._keep({raw: (done, 0)})
+
+    def _start_chunk(self, chunk: _Chunk) -> None:
+        self._waiting[chunk.prepared] = chunk
+        self._turns.add(chunk.account, chunk)
+        for position, raw in enumerate(chunk.raws):
+            self._begun[raw] = (chunk.prepared, position)
+        if self._submitted < len(self._waiting):
+            self._submitted += 1
+            self.executor.submit(self._prepare_next)
+
+    def _count(self, chunks: "Iterable[ref[_Chunk]]", callers: int) -> None:
+        for chunk in filter(None, (each() for each in chunks)):
+            chunk.callers += callers
+            if not chunk.callers and chunk.account != BLOCKS and chunk.prepared in self._waiting:
+                self._abandon(chunk)
+
+    def _abandon(self, chunk: _Chunk) -> None:
+        del self._waiting[chunk.prepared]
+        self._turns.remove(chunk.account, chunk)
+        self._end_waiting(chunk)
+
+    def _end_waiting(self, chunk: _Chunk) -> dict[bytes, Begun]:
+        """Dequeues and returns the transactions of a chunk that have not been dropped meanwhile."""
+        queued, future = self._begun, chunk.prepared
+        own = [raw for raw in chunk.raws if raw in queued and queued[raw][0] is future]
+        return {raw: queued.pop(raw) for raw in own}
+
+    def _prioritize(self, futures: Iterable[Future[list[Prepared]]]) -> None:
+        """Gives queued chunks the priority of blocks, because a block needs their transactions."""
+        for future in futures:
+            chunk = self._waiting.get(future)
+            if chunk is not None and chunk.account != BLOCKS:
+                self._turns.remove(chunk.account, chunk)
+                chunk.account = BLOCKS
+                self._turns.add(BLOCKS, chunk)
+
+    def _prepare_next(self) -> None:
+        """Prepares the chunk whose turn it is, if any is left. Runs in a thread."""
+        with self._lock:
+            self._submitted -= 1
+            if not self._turns:
+                return
+            chunk = self._turns.next()
+            del self._waiting[chunk.prepared]
+            self._keep(self._end_waiting(chunk))
+            self._evict()
+            cost = _CHECK_BYTES * len(chunk.raws) + sum(map(len, chunk.raws))
+            self._turns.take(chunk.account, chunk, 0 if chunk.account == BLOCKS else cost)
+        try:
+            chunk.prepared.set_result(prepare_all(chunk.raws, chunk.limits, self.chain_id))
+        except BaseException as error:  # passed on to those who wait for the chunk
+            chunk.prepared.set_exception(error)
+            raise
+
+    def _keep(self, begun: dict[bytes, Begun]) -> None:
+        self._kept.update(begun)
+        self._kept_bytes += READ_FACTOR * sum(map(len, begun))
+
+    def _evict(self) -> None:
+        while self._kept_bytes > MAX_KEPT_BYTES:
+            raw, _ = self._kept.popitem(last=False)
+            self._kept_bytes -= READ_FACTOR * len(raw)

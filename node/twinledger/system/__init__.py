@@ -1,0 +1,10 @@
+"""What servers and clients both need from the machine and the network.
+
+The parts are independent, so read the one that you need:
+
+* ``files``: safe writes, settings, and the differences between operating systems.
+* ``credentials``: keys, certificates, profiles and channels.
+* ``rpc``: the errors of calls to a node.
+* ``node_status`` and ``metrics``: a node's status, and gauges for Prometheus.
+* ``arguments``: checks of public functions' arguments against their annotations.
+"""

@@ -1,0 +1,144 @@
+"""Reads a TOML file of settings into a pydantic model."""
+
+import os
+import tomllib
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from types import MappingProxyType
+from typing import Any, Final, get_args
+
+from pydantic import BaseModel, ConfigDict, ValidationError
+
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.files.text import plain_text
+
+NODE_PREFIX: Final = "TWINLEDGER_"
+MIRROR_PREFIX: Final = "TWINLEDGER_MIRROR_"
+MQTT_PREFIX: Final = "TWINLEDGER_MQTT_"
+KAFKA_PREFIX: Final = "TWINLEDGER_KAFKA_"
+OPCUA_PREFIX: Final = "TWINLEDGER_OPCUA_"
+PREFIXES: Final = (MIRROR_PREFIX, MQTT_PREFIX, KAFKA_PREFIX, OPCUA_PREFIX, NODE_PREFIX)
+"""The first of these with which a variable begins says which program it is for."""
+_NONE: Final = MappingProxyType[str, str]({})
+
+
+class Section(BaseModel):
+    """A table of the file. Unknown keys are errors, so that a mistyped key is noticed."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+
+def read_settings[Whole: Section](
+    path: Path, model: type[Whole], variables: Mapping[str, str] = _NONE, text: str | None = None
+) -> Whole:
+    """Reads and checks a file. Validators get its folder as their context.
+
+    Args:
+        path: The file.
+        model: Its tables.
+        variables: Settings that override the file's, as `setting_variables` returns them.
+        text: The file's content, if it is not written yet.
+
+    Raises:
+        LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
+    """
+    try:
+        content = tomllib.loads(plain_text(path.read_bytes()).decode() if text is None else text)
+        for name, value in variables.items():
+            _override(content, name, value)
+        return model.model_validate(content, context=path.resolve().parent)
+    except OSError as error:
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
+    except ValidationError as error:
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {sentences(error, variables)}") from error
+    except ValueError as error:  # of TOML, of its encoding, or of an integer with too many digits
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
+    except RecursionError:
+        raise LedgerError(Code.CONFIG_INVALID, f"{path} is nested too deeply") from None
+
+
+def setting_variables(prefix: str = NODE_PREFIX) -> dict[str, str]:
+    """Returns one program's variables from the environment: its prefix, and then TABLE__KEY.
+
+    The two underscores set them apart from those that Kubernetes defines for each service.
+    """
+    names = [name for name in os.environ if _prefix_of(name) == prefix and "__" in name]
+    return {name: os.environ[name] for name in sorted(names)}
+
+
+def variables_of(model: type[Section], prefix: str = NODE_PREFIX) -> list[str]:
+    """Returns the variable of every setting in a file's tables."""
+    return [
+        f"{prefix}{table}__{key}".upper()
+        for table, field in model.model_fields.items()
+        for kind in get_args(field.annotation) or [field.annotation]
+        for key in getattr(kind, "model_fields", ())
+    ]
+
+
+def spelling_warnings(variables: Iterable[str]) -> list[str]:
+    """Warns of these variables where the environment has them with one underscore for two.
+
+    They are not refused, because a user's own script may have such a name.
+    """
+    spellings = {name.replace("__", "_"): name for name in variables if name not in os.environ}
+    wrong = sorted(spellings.keys() & os.environ.keys())
+    return [f"{name} is ignored. The setting is {spellings[name]}." for name in wrong]
+
+
+def _prefix_of(variable: str) -> str:
+    return next(filter(variable.startswith, PREFIXES), "")
+
+
+def _table_and_key(variable: str) -> list[str]:
+    """Returns the table and the key that a variable sets. An empty key means the whole table."""
+    return variable.removeprefix(_prefix_of(variable)).lower().split("__", 1)
+
+
+def _override(content: dict[str, Any], variable: str, text: str) -> None:
+    """Sets a variable's value. An empty one restores the default; tables and lists are TOML."""
+    table, key = _table_and_key(variable)
+    is_list = text.startswith("[") and text.rstrip().endswith("]")  # unlike [::1]:7101
+    try:
+        is_toml = is_list or text.startswith("{")
+        value = tomllib.loads(f"value = {text}")["value"] if is_toml else text
+    except (ValueError, RecursionError) as error:
+        example = 'a list like ["value"]' if is_list else 'a table like { name = "value" }'
+        raise LedgerError(Code.CONFIG_INVALID, f"{variable}: write {example}") from error
+    if not key:
+        content[table] = value
+        if not text:
+            del content[table]
+    elif isinstance(settings := content.setdefault(table, {}), dict):
+        settings[key] = value
+        if not text:
+            del settings[key]
+    elif isinstance(settings, list):
+        detail = f"{variable}: {table} is a list, so set it as a whole"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+
+
+def sentences(error: ValidationError, variables: Mapping[str, str] = _NONE) -> str:
+    """Names each wrong setting and its fault, but not its value, which may be a secret."""
+    faults = []
+    for fault in error.errors():
+        key, text = ".".join(map(str, fault["loc"])), fault["msg"].removeprefix("Value error, ")
+        if fault["type"] == "extra_forbidden":
+            text = "there is no such setting"
+        elif fault["type"] == "tuple_type":
+            is_table = isinstance(fault["input"], dict)
+            text = f"write [[{key}]], with two brackets" if is_table else "it must be a list"
+        faults.append(
+            f"{key}{_variables_setting(fault['loc'], variables)}: {text}" if key else text
+        )
+    return "; ".join(faults)
+
+
+def _variables_setting(location: Sequence[object], variables: Mapping[str, str]) -> str:
+    """Names the variables that set this table or key, or something within it."""
+    names = [
+        name
+        for name in variables
+        if all(part in ("", at) for part, at in zip(_table_and_key(name), location, strict=False))
+    ]
+    return f" (set by {', '.join(names)})" if names else ""
