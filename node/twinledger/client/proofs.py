@@ -344,7 +344,7 @@ def verified(raw: bytes, question: Question, chain_id: bytes, trusted: TrustedHe
     """Verifies a bundle, checks that it answers the question, and returns it as a proof.
 
     Raises:
-        LedgerError: as `twinledger.core.proofs.verify` does; PROOF_INVALID if it proves something else.
+        LedgerError: as `core.proofs.verify` does; PROOF_INVALID if it proves something else.
     """
     proven = verify(raw, chain_id, trusted.trust if trusted else None)
     if not answers(Bundle.decode(raw).claim, question):

@@ -73,7 +73,8 @@ def test_the_files_of_a_folder_get_its_permissions_too(tmp_path) -> None:
 
 
 def test_the_input_of_a_service_is_not_taken_for_a_terminal() -> None:
-    source = "from twinledger.system.files.platform import *; prepare_streams(); exit(sys.stdin.isatty())"
+    source = "from twinledger.system.files.platform import *\n"
+    source += "prepare_streams(); exit(sys.stdin.isatty())"
     subprocess.run([sys.executable, "-c", source], stdin=subprocess.DEVNULL, check=True)
 
 

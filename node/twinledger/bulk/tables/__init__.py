@@ -10,5 +10,5 @@ formats become), ``text``, ``workbooks`` and ``parquet`` (the formats), ``member
 with ``sensor_renames`` (all sources of an import),
 ``headings`` (where the data begins and ends), ``columns``, then
 ``samples``, ``registers`` with ``quantities``, and ``exported`` (the records), ``row_counts``,
-``times`` with ``time_headers``, ``values`` with ``surveys`` and ``cells``, and ``asking``.
+``times`` with ``time_headers``, ``values`` with ``surveys``, and ``asking``.
 """

@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import advising
-from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import HEAD_ROWS, Block, Table, folded, listed, quoted
+from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.core.inputs.findings import Weight
 from twinledger.core.ledger.errors import Code, LedgerError
 

@@ -27,7 +27,6 @@ from twinledger.bulk.records import (
     TwinEntry,
     as_private,
 )
-from twinledger.core.inputs.cells import LEFT_OUT, Kind, kind_of, name_in, sheet_value
 from twinledger.bulk.tables.headings.header import EXPORTED_COLUMNS, is_exported_register
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.registers import INCOMPLETE, NO_ID
@@ -46,6 +45,7 @@ from twinledger.bulk.tables.text.delimited import open_delimited
 from twinledger.bulk.tables.times.reader import TimeReader, Times
 from twinledger.bulk.tables.values import BAD_JSON
 from twinledger.bulk.tables.workbooks.sheets import Workbook
+from twinledger.core.inputs.cells import LEFT_OUT, Kind, kind_of, name_in, sheet_value
 from twinledger.core.inputs.durations import keep_days
 from twinledger.core.inputs.values import BOOLEANS, json_value
 from twinledger.core.ledger.errors import Code, LedgerError

@@ -10,9 +10,9 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import ENTRIES_MAX, Record, RelationshipEntry, TwinEntry, advising
-from twinledger.core.inputs.cells import Kind, kind_of, written
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import Table, first_block, folded, quoted
+from twinledger.core.inputs.cells import Kind, kind_of, written
 from twinledger.core.inputs.findings import Weight
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.patterns import lazy_pattern

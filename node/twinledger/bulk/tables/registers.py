@@ -16,15 +16,6 @@ from twinledger.bulk.records import (
     RelationshipEntry,
     TwinEntry,
 )
-from twinledger.core.inputs.cells import (
-    GAPS,
-    SHEET_ERROR,
-    Kind,
-    kind_of,
-    name_in,
-    value_label,
-    written,
-)
 from twinledger.bulk.tables.columns import Columns
 from twinledger.bulk.tables.headings.titles import or_possible, possible_units, stated_units
 from twinledger.bulk.tables.mapping import TableMapping
@@ -45,6 +36,15 @@ from twinledger.bulk.tables.values import (
     GAP,
     Fault,
     ValueReader,
+)
+from twinledger.core.inputs.cells import (
+    GAPS,
+    SHEET_ERROR,
+    Kind,
+    kind_of,
+    name_in,
+    value_label,
+    written,
 )
 from twinledger.core.inputs.headers import beyond_name, unit_under
 from twinledger.core.ledger.errors import Code, LedgerError

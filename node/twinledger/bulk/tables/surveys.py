@@ -7,11 +7,11 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from twinledger.bulk.questions import Doubts, FileAnswer
+from twinledger.bulk.tables.table import Table, argument, quoted
 from twinledger.core.inputs.cells import (
     Kind,
     is_marked_as_text,
 )
-from twinledger.bulk.tables.table import Table, argument, quoted
 from twinledger.core.inputs.digits import CELLS_MIN, PADDED, REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.core.inputs.numerals import CURRENCIES, PREFIXED, Numeral, numeral_of
 from twinledger.core.inputs.unit_names import read_unit

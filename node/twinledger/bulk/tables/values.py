@@ -13,6 +13,10 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.bulk.questions import Doubts
 from twinledger.bulk.records import advising
+from twinledger.bulk.tables.mapping import TableMapping
+from twinledger.bulk.tables.surveys import PHRASES_MIN, Style, Subject, Survey, TypeRules
+from twinledger.bulk.tables.table import Table, listed, quoted
+from twinledger.bulk.tables.text.wrappers import with_invisible
 from twinledger.core.inputs.cells import (
     GAPS,
     GAPS_AMONG_NUMBERS,
@@ -23,10 +27,6 @@ from twinledger.core.inputs.cells import (
     kind_of,
     written,
 )
-from twinledger.bulk.tables.mapping import TableMapping
-from twinledger.bulk.tables.surveys import PHRASES_MIN, Style, Subject, Survey, TypeRules
-from twinledger.bulk.tables.table import Table, listed, quoted
-from twinledger.bulk.tables.text.wrappers import with_invisible
 from twinledger.core.inputs.findings import Weight
 from twinledger.core.inputs.headers import is_mere_word, may_be_unit, states_known_unit
 from twinledger.core.inputs.numerals import Numeral, numeral_of

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.bulk.archive.manifest import Omission, Source
-from twinledger.core.inputs.cells import cell_text, may_be_formula
 from twinledger.bulk.tables.exported import ABOUT
 from twinledger.bulk.writers.tables import Cell, TableWriter, Value
 from twinledger.bulk.writers.writer import ExportedRelationship
+from twinledger.core.inputs.cells import cell_text, may_be_formula
 
 FOLDER_FILES: Final = frozenset(
     {ABOUT, "twins.csv", "relationships.csv", "samples.csv", "private_samples.csv"}

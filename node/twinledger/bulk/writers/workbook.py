@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.bulk.archive.manifest import Omission, Source
-from twinledger.core.inputs.cells import LEFT_OUT, sheet_value
 from twinledger.bulk.writers.tables import Cell, TableWriter, Value
+from twinledger.core.inputs.cells import LEFT_OUT, sheet_value
 from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.json_form import value_to_json

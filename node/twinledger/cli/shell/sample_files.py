@@ -30,15 +30,6 @@ from twinledger.bulk.records import (
     code_of,
 )
 from twinledger.bulk.tables import values
-from twinledger.core.inputs.cells import (
-    GAPS_AMONG_NUMBERS,
-    NAN_OF_WINDOWS,
-    SHEET_ERROR,
-    Kind,
-    Unwrapped,
-    kind_of,
-    written,
-)
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.reading import open_table
 from twinledger.bulk.tables.samples.reader import SampleReader
@@ -60,6 +51,15 @@ from twinledger.bulk.temporary import TemporaryFolder, delete_abandoned
 from twinledger.cli.shell.series_questions import all_questions
 from twinledger.client import PropertyValue
 from twinledger.client.internal.writing import sample_of
+from twinledger.core.inputs.cells import (
+    GAPS_AMONG_NUMBERS,
+    NAN_OF_WINDOWS,
+    SHEET_ERROR,
+    Kind,
+    Unwrapped,
+    kind_of,
+    written,
+)
 from twinledger.core.inputs.dates import looks_like_time
 from twinledger.core.inputs.headers import beyond_name, unit_in
 from twinledger.core.inputs.numbers import LOGGER, read_number

@@ -5,12 +5,12 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.bulk.importing.samples.classifying import Clash, Dialect, classify
-from twinledger.core.inputs.cells import value_label
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
 from twinledger.client.internal import writing
 from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.reading import FormerSamples, former_samples, sample_identity
+from twinledger.core.inputs.cells import value_label
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.proofs.wording.phrases import plural
 

@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 
-from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.client import Ledger, PropertyValue, Samples
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import planner_of
+from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS
 from twinledger.core.inputs.digits import is_in_doubt, may_be_padding
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.inputs.fitting import ResolvedModel, Slot

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from twinledger.bulk.tables.mapping import TableMapping
-from twinledger.core.inputs.series_file import sample_lines
 from twinledger.cli.content.arguments import private_series_options
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask, submit
@@ -67,6 +66,7 @@ from twinledger.client.internal.writing import (
     readings,
     refused_row,
 )
+from twinledger.core.inputs.series_file import sample_lines
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.core.ledger.json_form import to_json

@@ -16,7 +16,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from twinledger.core.inputs.series_file import sample_lines
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
@@ -37,6 +36,7 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.series_reads import SeriesReader
 from twinledger.core.inputs.durations import keep_days
+from twinledger.core.inputs.series_file import sample_lines
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.limits import DAY_US, HOUR_US

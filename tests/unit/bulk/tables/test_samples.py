@@ -7,8 +7,8 @@ import pytest
 
 from tests.support.bulk.tables import read
 from tests.support.ledger.refusals import refused
-from twinledger.core.inputs.cells import cell_text
 from twinledger.bulk.tables.text import delimited
+from twinledger.core.inputs.cells import cell_text
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code
 

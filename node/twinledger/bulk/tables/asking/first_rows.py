@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.bulk.questions import FileAmbiguous, FirstRows
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.table import Table, first_block
 from twinledger.bulk.tables.text.encodings import text_of, unicode_form
+from twinledger.core.inputs.cells import written
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.untrusted import printable
 

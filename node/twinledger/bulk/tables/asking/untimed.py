@@ -8,10 +8,10 @@ from typing import Final
 from twinledger.bulk.questions import FileAmbiguous, FileAnswer, FileQuestion, ambiguity
 from twinledger.bulk.records import Position
 from twinledger.bulk.tables.asking.first_rows import showing_rows
-from twinledger.core.inputs.cells import Kind, kind_of, written
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import Table, first_block
 from twinledger.bulk.tables.time_headers import names_time
+from twinledger.core.inputs.cells import Kind, kind_of, written
 from twinledger.core.inputs.dates import looks_like_time
 from twinledger.core.ledger.errors import LedgerError
 

@@ -13,7 +13,6 @@ from operator import itemgetter
 from typing import Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.headings.column_groups import footer_in, group_units
 from twinledger.bulk.tables.headings.heading import Heading, essence
 from twinledger.bulk.tables.headings.shapes import (
@@ -36,6 +35,7 @@ from twinledger.bulk.tables.table import (
     folded,
     quoted,
 )
+from twinledger.core.inputs.cells import written
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.patterns import lazy_pattern
 

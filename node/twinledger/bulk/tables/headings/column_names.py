@@ -5,11 +5,11 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise, product
 from typing import Final
 
-from twinledger.core.inputs.cells import name_in, written
 from twinledger.bulk.tables.headings.heading import Heading
 from twinledger.bulk.tables.headings.shapes import Shape
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.time_headers import names_time
+from twinledger.core.inputs.cells import name_in, written
 from twinledger.core.ledger.patterns import lazy_pattern
 
 _LISTED: Final = lazy_pattern(

@@ -7,7 +7,6 @@ from itertools import islice, takewhile
 from typing import Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.headings.column_names import (
     completed_names,
     names_in,
@@ -28,6 +27,7 @@ from twinledger.bulk.tables.headings.shapes import (
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import HEAD_ROWS, Row, folded
 from twinledger.bulk.tables.time_headers import TIME_HEADER, names_time
+from twinledger.core.inputs.cells import written
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.patterns import lazy_pattern
 

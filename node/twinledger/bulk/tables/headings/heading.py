@@ -7,7 +7,6 @@ from functools import cached_property
 from typing import Any, Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.headings.shapes import (
     NUMBER,
     NUMERIC_TIME,
@@ -23,6 +22,7 @@ from twinledger.bulk.tables.table import (
     listed,
     quoted,
 )
+from twinledger.core.inputs.cells import written
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.patterns import lazy_pattern
 from twinledger.core.ledger.untrusted import printable

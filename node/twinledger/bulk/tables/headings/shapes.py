@@ -5,9 +5,9 @@ from collections.abc import Iterable, Sequence
 from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
-from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.bulk.tables.table import Row, folded
 from twinledger.bulk.tables.time_headers import TIME_HEADER, names_time, order_in, part_named
+from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.core.inputs.dates import CLOCK, looks_like_time
 from twinledger.core.inputs.numerals import numeral_of
 from twinledger.core.inputs.unit_names import read_unit

@@ -7,8 +7,8 @@ from itertools import repeat
 from statistics import median
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.table import Block
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import ORDERS, parse_date_and_clock
 from twinledger.core.inputs.numerals import numeral_of
 

@@ -5,7 +5,6 @@ from typing import Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import advising
-from twinledger.core.inputs.cells import Kind, kind_of
 from twinledger.bulk.tables.columns import Columns, is_from_mirror
 from twinledger.bulk.tables.headings.shapes import (
     NUMBER,
@@ -36,6 +35,7 @@ from twinledger.bulk.tables.time_headers import words
 from twinledger.bulk.tables.times.intervals import LongTable
 from twinledger.bulk.tables.times.time_choice import take_times
 from twinledger.bulk.tables.times.time_parts import time_option
+from twinledger.core.inputs.cells import Kind, kind_of
 from twinledger.core.inputs.dates import looks_like_time
 from twinledger.core.inputs.digits import SAMPLE_CODE
 from twinledger.core.inputs.findings import Weight

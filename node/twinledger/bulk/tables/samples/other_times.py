@@ -12,7 +12,6 @@ from typing import Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import advising
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.columns import Columns
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import Block, Table, first_block
@@ -33,6 +32,7 @@ from twinledger.bulk.tables.times.time_numbers import (
 )
 from twinledger.bulk.tables.times.time_parts import clock_of
 from twinledger.bulk.tables.times.zones import Zone
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import clock_in, looks_like_time
 from twinledger.core.inputs.findings import Weight
 from twinledger.core.inputs.numerals import numeral_of

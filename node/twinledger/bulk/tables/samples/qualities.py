@@ -4,10 +4,10 @@ from typing import Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import advising
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.columns import Columns
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import Table, folded, listed, quoted
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.findings import Weight
 from twinledger.core.ledger.patterns import lazy_pattern
 

@@ -22,13 +22,6 @@ from twinledger.bulk.records import (
     Tally,
     advising,
 )
-from twinledger.core.inputs.cells import (
-    FORMULA_SIGN,
-    OWN_TIME,
-    name_in,
-    value_label,
-    written,
-)
 from twinledger.bulk.tables.columns import is_from_mirror
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.row_counts import SampleRows
@@ -57,6 +50,13 @@ from twinledger.bulk.tables.times.reader import (
     Times,
 )
 from twinledger.bulk.tables.values import GAP, Fault, ValueReader
+from twinledger.core.inputs.cells import (
+    FORMULA_SIGN,
+    OWN_TIME,
+    name_in,
+    value_label,
+    written,
+)
 from twinledger.core.inputs.findings import Weight
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError

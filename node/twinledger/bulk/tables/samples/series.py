@@ -10,10 +10,6 @@ from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import (
     SampleRun,
 )
-from twinledger.core.inputs.cells import (
-    Kind,
-    written,
-)
 from twinledger.bulk.tables.columns import is_from_mirror
 from twinledger.bulk.tables.headings.titles import or_possible
 from twinledger.bulk.tables.mapping import TableMapping
@@ -28,6 +24,10 @@ from twinledger.bulk.tables.table import (
 )
 from twinledger.bulk.tables.time_headers import part_named, words
 from twinledger.bulk.tables.values import ValueReader
+from twinledger.core.inputs.cells import (
+    Kind,
+    written,
+)
 from twinledger.core.inputs.headers import beyond_name, may_be_label, unit_under
 from twinledger.core.inputs.unit_names import read_unit
 from twinledger.core.inputs.units import SAME, conversion, converted, quoted_unit

@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import Affixes
-from twinledger.core.inputs.cells import name_in, written
 from twinledger.bulk.tables.columns import Columns, column_in
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.samples.sensors import SensorSearch
@@ -26,6 +25,7 @@ from twinledger.bulk.tables.times.own_times import (
 from twinledger.bulk.tables.times.stated_zones import stated_zone
 from twinledger.bulk.tables.times.time_columns import is_clock
 from twinledger.bulk.tables.times.time_parts import MIDNIGHT, heading_of, time_option
+from twinledger.core.inputs.cells import name_in, written
 from twinledger.core.inputs.dates import looks_like_time
 from twinledger.core.inputs.numerals import numeral_of
 from twinledger.core.ledger.errors import Code, LedgerError

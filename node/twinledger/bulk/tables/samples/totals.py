@@ -14,11 +14,11 @@ from itertools import compress, groupby, islice, pairwise, product
 from typing import Any, Final, TypeAlias
 
 from twinledger.bulk.questions import Doubts, FileAnswer
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import HEAD_ROWS, Block, Row, Table, quoted
 from twinledger.bulk.tables.time_headers import END_WORDS, START_WORDS, words
 from twinledger.bulk.tables.times.intervals import METER
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import ORDERS, looks_like_time, parse_date_and_clock
 from twinledger.core.inputs.numerals import numeral_of
 from twinledger.core.ledger.errors import Code, LedgerError

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
+from twinledger.bulk.tables.time_headers import names_time
 from twinledger.core.inputs.cells import (
     FORMULA_SIGN,
     GAPS_AMONG_NUMBERS,
@@ -11,7 +12,6 @@ from twinledger.core.inputs.cells import (
     Unwrapped,
     kind_of,
 )
-from twinledger.bulk.tables.time_headers import names_time
 from twinledger.core.inputs.dates import CLOCK, looks_like_time
 from twinledger.core.inputs.unit_names import read_unit
 

@@ -5,12 +5,12 @@ from dataclasses import replace
 from itertools import islice, pairwise
 from typing import Any, Final
 
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import HEAD_ROWS, Block, Table
 from twinledger.bulk.tables.time_headers import DATE_WORDS, names_time, words
 from twinledger.bulk.tables.times.time_numbers import date_format
 from twinledger.bulk.tables.times.time_parts import MIDNIGHT, clock_of, heading_of
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import clock_in, looks_like_time, patterned_time
 from twinledger.core.ledger.limits import HOUR_US
 from twinledger.core.ledger.patterns import lazy_pattern

@@ -7,7 +7,6 @@ from decimal import Decimal
 from typing import Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.columns import Columns
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import Block, Table, first_block, quoted
@@ -24,6 +23,7 @@ from twinledger.bulk.tables.times.time_parts import (
 )
 from twinledger.bulk.tables.times.titles import start_answers
 from twinledger.bulk.tables.times.zones import Zone
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import (
     CALENDAR_US,
     check_pattern,

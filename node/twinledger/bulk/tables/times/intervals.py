@@ -14,7 +14,6 @@ from typing import Any, Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import Affixes, Refusal, advising
-from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, name_in, written
 from twinledger.bulk.tables.columns import Columns, column_in
 from twinledger.bulk.tables.headings.shapes import SUMMARY, UNIT_HEADER
 from twinledger.bulk.tables.mapping import TableMapping
@@ -31,6 +30,7 @@ from twinledger.bulk.tables.times.time_parts import (
     on_odd_day,
     time_option,
 )
+from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, name_in, written
 from twinledger.core.inputs.dates import (
     ORDERS,
     UnknownOrderError,

@@ -5,7 +5,6 @@ from functools import lru_cache
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import advising
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import Block, Table, argument, quoted
 from twinledger.bulk.tables.time_headers import names_time
@@ -18,6 +17,7 @@ from twinledger.bulk.tables.times.stated_zones import (
 from twinledger.bulk.tables.times.time_numbers import date_format
 from twinledger.bulk.tables.times.time_parts import heading_of
 from twinledger.bulk.tables.times.zones import Zone, offset_name
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import clock_in, looks_like_time
 from twinledger.core.inputs.findings import Weight
 from twinledger.core.inputs.times import Time

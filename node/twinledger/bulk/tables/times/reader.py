@@ -9,7 +9,6 @@ from typing import Final, NamedTuple
 
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.records import advising
-from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import Block, Table, argument, quoted
 from twinledger.bulk.tables.time_headers import END_WORDS, words
@@ -29,6 +28,7 @@ from twinledger.bulk.tables.times.time_parts import (
     heading_of,
 )
 from twinledger.bulk.tables.times.zones import RepeatedHours, offset_name
+from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.core.inputs.dates import (
     CALENDAR_US,
     ORDERS,

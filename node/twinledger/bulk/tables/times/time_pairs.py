@@ -5,9 +5,9 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import Final
 
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.columns import Columns
 from twinledger.bulk.tables.table import Table
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import (
     ORDERS,
     parse_date_and_clock,

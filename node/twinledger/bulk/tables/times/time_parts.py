@@ -9,7 +9,6 @@ from itertools import repeat
 from typing import Final
 
 from twinledger.bulk.questions import Doubts, FileAnswer
-from twinledger.core.inputs.cells import written
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.tables.table import Block, Table, argument
 from twinledger.bulk.tables.time_headers import END_WORDS, fraction_digits, part_named, words
@@ -25,6 +24,7 @@ from twinledger.bulk.tables.times.time_numbers import (
     seconds_of,
 )
 from twinledger.bulk.tables.times.zones import offset_name
+from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import (
     MONTHS,
     ORDERS,

@@ -5,8 +5,8 @@ the modules here hold its sections. ``steps`` holds the commands that advice may
 ``fields`` what programs can learn from a detail.
 
 A new error needs its name in ``codes`` and its entry in a section. Then regenerate the page with
-``python -m twinledger.core.ledger.catalogue.page > docs/errors.md``. An operation may raise only the
-codes in `REJECTIONS`; any other becomes EXECUTION_FAULT.
+``python -m twinledger.core.ledger.catalogue.page > docs/errors.md``. An operation may raise only
+the codes in `REJECTIONS`; any other becomes EXECUTION_FAULT.
 """
 
 from twinledger.core.ledger.catalogue.admission import ADMISSION
