@@ -5,6 +5,7 @@ docs/architecture/extending.md says how to keep a module out.
 
 import asyncio
 from importlib import import_module
+from importlib.util import find_spec
 from unittest.mock import Mock
 
 import pytest
@@ -14,10 +15,11 @@ from twinledger.testing import TestLedger
 
 LIBRARIES = "cryptography rich lark pydantic networkx pandas psutil plyvel zipfile zoneinfo"
 PARTS = """
-    consensus.raft consensus.messages execution storage node mirror dtdl rule_text predictions
-    exchange.tables twins.operations.registry twins.operations.lifecycle queries.rebuilding
-    proofs.checking.case proofs.wording.summaries client.blocking client.importing client.typed
-    client.approvals client.correcting client.rules client.rehearsing.rehearsal cli.twins.samples
+    consensus.raft consensus.messages core.execution core.predictions core.queries.rebuilding
+    core.twins.operations.registry core.twins.operations.lifecycle core.proofs.checking.case
+    core.proofs.wording.summaries server mirror plugins bulk.importing bulk.tables client.blocking
+    client.typed client.dtdl client.rule_text client.approvals client.correcting client.rules
+    client.plans.rehearsing.rehearsal cli.twins.samples
 """
 UNNEEDED = {*LIBRARIES.split(), *(f"twinledger.{each}" for each in PARTS.split())}
 
@@ -32,6 +34,10 @@ def profile():
     with TestLedger(["utility"]) as ledger:
         ledger.client().twins.create("pump-7", set={"flow": 12.5})
         yield f"--profile={ledger.profile_file()}"
+
+
+def test_every_unneeded_part_exists():
+    assert [part for part in PARTS.split() if not find_spec(f"twinledger.{part}")] == []
 
 
 def test_the_help_of_twin_loads_no_command_and_no_client():
@@ -59,7 +65,7 @@ def test_the_sdk_loads_its_parts_only_when_they_are_used():
 
 @pytest.mark.parametrize(
     ("module", "function", "arguments"),
-    [("node.main", "_run", 2), ("portal.running", "run", 5), ("connectors.mqtt.running", "run", 4)],
+    [("server.main", "_run", 2), ("portal.running", "run", 5), ("plugins.mqtt.running", "run", 4)],
 )
 def test_a_server_first_imports_all_that_is_deferred(module, function, arguments, monkeypatch):
     server = import_module(f"twinledger.{module}")

@@ -13,6 +13,7 @@ from twinledger.client.reading.twin_rules import following
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import MemberName, member_of
 from twinledger.core.twins.access_rules import Effect, FleetRule, Permission, permissions_under
@@ -172,7 +173,7 @@ class AccessControl:
         agreed = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
         if agreed.consortium.member(MemberName(owner)) is None:
             raise LedgerError(Code.MEMBER_NOT_FOUND, owner)
-        has_any = agreed.protocol_in_force > 1
+        has_any = Feature.FLEET_RIGHTS.is_in(agreed.protocol_in_force)
         rules = await self._reads.fleet_rules(owner, timeout_seconds) if has_any else ()
         wanted = set[str]()
         for each in (await self._writer.planner.resolver.names([model], member="")).matching(model):

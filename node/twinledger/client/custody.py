@@ -23,6 +23,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger import names
 from twinledger.core.ledger.content.reference import FILE
@@ -31,7 +32,7 @@ from twinledger.core.ledger.frozen import frozen
 from twinledger.core.proofs.wording.phrases import moment, plural
 from twinledger.core.queries.handing_over import CONTAINS
 from twinledger.core.twins.access import CUSTODY_FILES
-from twinledger.core.twins.custody import CLOCK_LEAD_US_MAX, SINCE_PROTOCOL, CustodyRecord
+from twinledger.core.twins.custody import CLOCK_LEAD_US_MAX, CustodyRecord
 from twinledger.core.twins.private.legs import legs_left
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, FiniteSeconds, Seconds, Time
@@ -194,8 +195,7 @@ async def handing_over(
     """
     twin_id, receiver = request.twin_id, names.member(request.receiver)
     state = await writer.session.read(read_consortium, seconds)
-    if state.protocol_in_force < SINCE_PROTOCOL:
-        raise LedgerError(Code.PROTOCOL_TOO_OLD, f"hand-overs need version {SINCE_PROTOCOL}")
+    Feature.CUSTODY.require(state.protocol_in_force)
     if state.consortium.member(receiver) is None:
         raise LedgerError(Code.MEMBER_NOT_FOUND, receiver)
     custody = await read_custody(writer.reads, twin_id)

@@ -19,6 +19,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import PAGE_SIZE
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.namespaces import require_namespaces
 from twinledger.core.inputs.findings import Finding, findings
 from twinledger.core.ledger import names
@@ -56,7 +57,6 @@ else:
 Document: TypeAlias = str | os.PathLike[str] | Mapping[str, Any] | Sequence[Mapping[str, Any]]
 """The path of a DTDL file or of a folder of them, or a document as `json.load` returns it."""
 
-_PRIVATE_SINCE: Final = 3
 _NAMED_MAX: Final = 5
 Interfaces: TypeAlias = list[dict[str, Any]]
 """DTDL as JSON. In a class with a method `list`, Python 3.14 would take that for the type."""
@@ -229,7 +229,7 @@ class Models:
         agreed, raw = await self._reads.consortium(None, allow_uncertified=False), None
         if agreed.consortium.member(member) is None:
             raise LedgerError(Code.MEMBER_NOT_FOUND, member)
-        if agreed.protocol_in_force >= _PRIVATE_SINCE:
+        if Feature.PRIVATE_SERIES.is_in(agreed.protocol_in_force):
             with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
                 raw = await self._reads.state_record(private_models_key(member))
         return tuple(decode_private_models(raw).values()) if raw else ()
@@ -305,7 +305,9 @@ async def parse_documents(
         warn(
             findings(
                 "MODEL_INCOMPLETE",
-                parsed.protocol_1_omissions if state.protocol_in_force == 1 else (),
+                parsed.protocol_1_omissions
+                if not Feature.RELATIONSHIP_PROPERTIES.is_in(state.protocol_in_force)
+                else (),
             )
         )
     return parsed.models

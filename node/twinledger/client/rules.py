@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from twinledger.client import operations
-from twinledger.client.approvals.asker import require_protocol_2
+from twinledger.client.approvals.asker import require_feature
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
@@ -31,13 +31,14 @@ from twinledger.client.records.rules import FanOutProgress, RuleRecord, Triggere
 from twinledger.client.rule_text import Checked, InvalidRule, heading, require_protocol
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.untrusted import excerpt
-from twinledger.core.twins.rules.definitions import rule_name
+from twinledger.core.twins.rules.definitions import newest_edition, rule_name
 from twinledger.core.twins.rules.records import version_name
 from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.system.arguments.checking import checked_methods
@@ -248,7 +249,7 @@ class RuleRegistry:
         refuse_if_asking("a trigger needs nobody's approval")
         operation, seconds = operations.trigger_rule(self.full_name(name), twin_id), timeout_seconds
         read = partial(self._binding, operation.trigger_rule.rule, twin_id, seconds)
-        await require_protocol_2(self._session, seconds, "triggers")
+        await require_feature(self._session, Feature.TRIGGERS, seconds)
         rule, receipts = await read(), list[TransactionReceipt]()
         untried = rule.progress.failed if rule.progress and rule.progress.finished else 0
         try:
@@ -363,7 +364,11 @@ class RuleRegistry:
             rule_checking.check, self._reads, text, timeout_seconds, model_names=model_names
         )
         state = await self._reads.consortium(timeout_seconds, allow_uncertified=True)
-        if state.protocol_in_force > 1 and standing is not None and not standing.HasField("second"):
+        if (
+            Feature.SECOND_EDITION.is_in(state.protocol_in_force)
+            and standing is not None
+            and not standing.HasField("second")
+        ):
             with suppress(InvalidRule):
                 first = await check(default_edition=1)
                 if (
@@ -372,7 +377,9 @@ class RuleRegistry:
                 ):
                     return first if first.names_edition else replace(first, notes=(_STAYS_FIRST,))
         members = [each.name for each in state.consortium.members]
-        checked = await check(members=members, default_edition=min(state.protocol_in_force, 2))
+        checked = await check(
+            members=members, default_edition=newest_edition(state.protocol_in_force)
+        )
         require_protocol(checked.definition, state.protocol or GENESIS_PROTOCOL, state.height + 1)
         return checked
 

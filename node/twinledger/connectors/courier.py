@@ -37,6 +37,7 @@ from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
 from twinledger.connectors.turns import Group, Turns, by_subject
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.fitting import Slot
 from twinledger.core.inputs.positions import degrees_of, may_hold_position
 from twinledger.core.ledger.canonical import Timestamp, decode
@@ -99,7 +100,9 @@ class RowCourier(Courier):
     ) -> tuple[list[Row], list[Row], list[Group]]:
         """Sends some public rows. Returns those with a twin, those without, and the sent groups."""
         has_properties = any(row.kind == Kind.PROPERTY for row in rows)
-        unless_late = has_properties and (await ledger.consortium()).protocol_in_force > 1
+        unless_late = has_properties and Feature.LATE_VALUES.is_in(
+            (await ledger.consortium()).protocol_in_force
+        )
         if absent := await self._screening.unlisted(ledger, self._turns.strays(rows)):
             await self._reject_unlisted(absent)
             ids = {row.id for row in absent}

@@ -99,7 +99,7 @@ class Delivery(RowCourier):
             # Else a twin or a right from just before the reading would count as missing.
             await ledger.linearize()
         rows, private = await self._private_rows().split(rows)
-        if self._writer.session.has_protocol_3:
+        if self._writer.session.allows_private_series:
             rows = await self._intended(rows, self._store.private.series)
         has_more = await self._send_public(ledger, rows, is_backlog=is_backlog)
         for privacy, own in private.items():

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from sqlalchemy import BigInteger, literal, select, tuple_
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.ledger.names import TwinId, is_rule_version
 from twinledger.core.twins.private.bindings import private_series_key
@@ -156,7 +157,7 @@ def _pending(
 
 def _written_us(view: View, twin_id: str, path: str) -> int:
     """Returns the last sign of life of the property or series that holds a path."""
-    minds_age = load_protocol(view.state).at(view.height + 1) >= old_data.SINCE_PROTOCOL
+    minds_age = Feature.OLD_DATA.is_in(load_protocol(view.state).at(view.height + 1))
     for key in leaf_keys(path):
         section, _, name = key.partition("/")
         own = schema.properties.c

@@ -13,7 +13,7 @@ from twinledger.bulk.sources import read_source
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.writers.destination import Destination
 from twinledger.core.ledger.errors import LedgerError
-from twinledger.plugins import graphs
+from twinledger.plugins import aas
 
 NAMING_THE_EXTRA = r"(?s)MISSING_EXTRA.* to add the exchange extra"
 TABLE = pd.DataFrame({"id": ["pump-7"], "flow": [12.5]})
@@ -41,9 +41,9 @@ WRITERS = {
 def remove_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in ("basyx.aas", "lxml", "pyarrow", "python_calamine", "xlsxwriter"):
         monkeypatch.setitem(sys.modules, module, None)
-    for module in ("graphs.aas_files", "tables.parquet"):
-        monkeypatch.delitem(sys.modules, f"twinledger.bulk.{module}", raising=False)
-    monkeypatch.delattr(graphs, "aas_files", raising=False)
+    for module in ("plugins.aas.files", "bulk.tables.parquet"):
+        monkeypatch.delitem(sys.modules, f"twinledger.{module}", raising=False)
+    monkeypatch.delattr(aas, "files", raising=False)
 
 
 @pytest.mark.parametrize("kind", WRITERS)

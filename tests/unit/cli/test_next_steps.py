@@ -21,9 +21,9 @@ from twinledger.core.ledger.errors import Code, LedgerError
 ROOT = Path(__file__).resolve().parents[3]
 SOURCES = ROOT / "node" / "twinledger"
 NOT_ADVICE = {
-    "ledger/catalogue/steps.py",
+    "core/ledger/catalogue/steps.py",
     "cli/verify_page.py",  # a page for paper; test_verify.py runs its command
-    "maintenance/auditing/damage.py",  # says which command notices a damaged file
+    "server/maintenance/auditing/damage.py",  # says which command notices a damaged file
     *(f"portal/api/{name}.py" for name in ("description", "responses", "submitting")),  # OpenAPI
 }
 WITH_COMMANDS = [code for code, entry in CATALOGUE.items() if "`twinledger " in entry.next_step]

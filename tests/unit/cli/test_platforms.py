@@ -14,7 +14,7 @@ from twinledger.core.ledger.errors import LedgerError
 from twinledger.devnet.creation import create
 from twinledger.system.files import platform
 
-PACKAGE = Path(platform.__file__).parents[1]
+PACKAGE = Path(platform.__file__).parents[2]
 ONLY_UNIX = re.compile(
     r"import (?:fcntl|pwd|grp|resource|termios)\b|add_signal_handler\(|AF_UNIX|NamedTemporaryFile"
     r"|os\.(?:f(?:data)?sync|pread|pwrite|gete?[ug]id|fchmod|kill|fork|statvfs|O_DIRECTORY)\b"

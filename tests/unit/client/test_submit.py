@@ -16,8 +16,9 @@ from twinledger.client import (
     Stage,
     operations,
 )
-from twinledger.client.connection import attempts, failures
+from twinledger.client.connection import attempts
 from twinledger.client.connection.session import TIMEOUT_SECONDS
+from twinledger.system import rpc
 
 BEYOND_THE_DEADLINE_US = 3_600_000_000
 
@@ -103,7 +104,7 @@ async def test_a_deadline_that_passes_in_refusals_says_so_because_nothing_was_ta
     node: FakeNode, identity: Identity, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(attempts, "_PAUSE_SECONDS_MAX", 2 * TIMEOUT_SECONDS)
-    monkeypatch.setattr(failures, "_RETRY_AFTER_US_MAX", BEYOND_THE_DEADLINE_US)
+    monkeypatch.setattr(rpc, "_RETRY_AFTER_US_MAX", BEYOND_THE_DEADLINE_US)
     node.steps.append(Refusal("NO_LEADER", retry_after_us=50_000))
     node.steps.append(Refusal("NO_LEADER", retry_after_us=BEYOND_THE_DEADLINE_US))
     async with connected(node, identity=identity) as ledger:

@@ -55,18 +55,19 @@ def test_the_compiler_is_the_mypy_that_checks_the_sources():
 def test_the_hash_covers_every_package_that_a_compiled_module_can_import():
     assert {f"{module.split('.', 1)[1].replace('.', '/')}.py" for module in MODULES} <= set(SOURCES)
     imported = {
-        line.split()[1].split(".")[1]
+        line.split()[1].removeprefix("twinledger.").replace(".", "/") + "/"
         for content in SOURCES.values()
         for code in content.decode().split('"""')[::2]  # a docstring may have an example
         for line in code.splitlines()
         if line.lstrip().startswith(("from twinledger.", "import twinledger."))
     }
-    assert imported <= set(PACKAGES)
+    folders = tuple(f"{package}/" for package in PACKAGES)
+    assert [module for module in imported if not module.startswith(folders)] == []
 
 
 def test_every_package_with_a_compiled_module_chooses_the_form_first():
-    for package in {module.split(".")[1] for module in MODULES}:
-        _docstring, first, *_ = ast.parse(SOURCES[f"{package}/__init__.py"]).body
+    for package in {module.split(".")[2] for module in MODULES}:
+        _docstring, first, *_ = ast.parse(SOURCES[f"core/{package}/__init__.py"]).body
         assert ast.unparse(first) == "import twinledger.compiled"
 
 

@@ -16,6 +16,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.wire import PAGE_SIZE
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import twin_name
 from twinledger.core.twins.access_rules import Effect, FleetRule
@@ -119,7 +120,7 @@ class Snapshot:
             if not self._protocol:
                 agreed = await self._reads.consortium(None, allow_uncertified=False)
                 self._protocol = agreed.protocol_in_force
-            if self._protocol > 1 and owner not in self.fleets:
+            if Feature.FLEET_RIGHTS.is_in(self._protocol) and owner not in self.fleets:
                 self.fleets[owner] = await self._reads.fleet_rules(owner, None)
         return self.fleets.get(owner, ())
 

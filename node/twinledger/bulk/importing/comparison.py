@@ -32,6 +32,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.guards import check_values
 from twinledger.client.sending.packing import Cost
+from twinledger.core.consortium.governance.features import FIRST_VERSION
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.inputs.fitting import ResolvedModel, Slot
 from twinledger.core.inputs.headers import unit_under
@@ -133,7 +134,7 @@ class Comparison:
         self.stages: list[tuple[int, list[Write]]] = []
         self.changes: list[Write] = []
         self.replacements: list[Write] = []
-        self.protocol: int = 1
+        self.protocol: int = FIRST_VERSION
         self.is_public: bool = False
         self.compared_at_us: int = 0
         self.retirements: list[Write] = []

@@ -46,6 +46,7 @@ from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.sending.packing import Cost
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.members import Consortium
 from twinledger.core.consortium.namespaces import require_namespaces
 from twinledger.core.inputs.findings import Finding, Weight
@@ -301,12 +302,12 @@ class Planner:
     ) -> private_module.PrivatePlan | None:
         """Returns the plan of the private series, or None if the ledger's protocol has none."""
         asked = self._request.choices.privacy
-        if comparison.protocol >= 3:  # noqa: PLR2004
+        if Feature.PRIVATE_SERIES.is_in(comparison.protocol):
             private = private_module.PrivatePlan(self._writer, comparison, self._seconds)
             await private.find(asked, new_models)
             return private
         if asked.is_asked or any(series.was_private for series in self._staging.series.values()):
-            raise LedgerError(Code.PROTOCOL_TOO_OLD, "it needs protocol 3")
+            raise Feature.PRIVATE_SERIES.missing()
         return None
 
     async def _compare_samples(
@@ -323,7 +324,10 @@ class Planner:
             )
         comparison.corrections.reason = choices.reason
         recorded = RecordedHours(
-            comparison, self._session, self._reads, state.protocol_in_force > 1
+            comparison,
+            self._session,
+            self._reads,
+            Feature.CORRECTIONS.is_in(state.protocol_in_force),
         )
         second_names = await find_second_names(comparison, recorded, private)
         samples = SampleComparison(comparison, recorded, note, second_names, private)

@@ -19,6 +19,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.sending.packing import Cost
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.escapes import twin_name
@@ -31,8 +32,8 @@ from twinledger.core.twins.access_rules import (
     Rule,
     SignOff,
     Subject,
+    features_of,
     in_force,
-    protocol_of,
 )
 from twinledger.core.twins.fleets import fleet_name
 
@@ -95,7 +96,7 @@ class RightsComparison:
             self._present |= {_key(twin_id, "", each): _terms(each) for each in rights}
 
         await for_each({each.twin for each in entries} & comparison.existing.keys(), read)
-        if comparison.protocol > 1 and any(each.model for each in entries):
+        if Feature.FLEET_RIGHTS.is_in(comparison.protocol) and any(each.model for each in entries):
             for rule in await reads.fleet_rules(self._own, self._seconds):
                 self._present[_key("", rule.model, rule)] = _terms(rule)
 
@@ -142,10 +143,12 @@ class RightsComparison:
         if not self._is_admin or (existing is not None and existing.owner != self._own):
             return _NOT_ADMIN
         subjects = right.parties if isinstance(right, SignOff) else (right.subject,)
-        needed = protocol_of(each.text for each in subjects)
-        if entry.model or Permission.CORRECT in right.permissions:
-            needed = max(needed, 2)
-        if comparison.protocol < needed:
+        features = features_of(each.text for each in subjects)
+        if entry.model:
+            features.add(Feature.FLEET_RIGHTS)
+        if Permission.CORRECT in right.permissions:
+            features.add(Feature.CORRECTIONS)
+        if not all(feature.is_in(comparison.protocol) for feature in features):
             return _TOO_NEW
         is_denial = isinstance(right, Rule) and right.effect is Effect.REVOKE
         if not is_denial and any(map(self._is_stranger, subjects)):

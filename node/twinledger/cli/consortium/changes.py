@@ -43,6 +43,7 @@ from twinledger.core.consortium.governance.changes import (
     ReleaseSignOffs,
     RemoveMember,
 )
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.governance import read_grant
 from twinledger.core.consortium.operations.kind import read_reason
 from twinledger.core.consortium.rules import RULE_RANGES
@@ -215,7 +216,7 @@ def _propose(change: Change, reason: str, connection: Connection, *, force: bool
         now, reviewed = await _reviewed(ledger, change)
         planned, readiness = reviewed.planned, reviewed.readiness
         change = planned.change
-        if reason and readiness and now.protocol and now.protocol.version == 1:
+        if reason and readiness and not Feature.PROPOSAL_REASONS.is_in(now.protocol_in_force):
             raise click.UsageError("leave out --reason: proposals have one only from protocol 2 on")
         if not wants_json():
             print_basis(now)

@@ -26,6 +26,7 @@ from twinledger.client.internal.connection import session_of, warn
 from twinledger.client.internal.governing import check_revocation, endorsement_for, settled
 from twinledger.client.internal.reading import read_consortium
 from twinledger.client.internal.writing import writer_of
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
@@ -122,7 +123,7 @@ def add(
     if key is None and out is not None:
         if Role[role.upper()] is Role.DELEGATE:  # a key that is left over would block the retry
             now = connection.run_up_to_date(lambda it: it.consortium(allow_uncertified=True))
-            (now.protocol or GENESIS_PROTOCOL).require(2, now.height + 1)
+            (now.protocol or GENESIS_PROTOCOL).require(Feature.DELEGATES.since, now.height + 1)
         created = source.write(name, out, connection.signers)
         key, proof = created.public_key, created.key_proof
 

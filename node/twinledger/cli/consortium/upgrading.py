@@ -17,7 +17,7 @@ from twinledger.client.internal.governing import (
     last_filler,
 )
 from twinledger.core.consortium.governance.changes import ChangeProtocol
-from twinledger.core.consortium.governance.protocol import Protocol
+from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
 
@@ -51,7 +51,7 @@ def activate(blocks: int, force: bool, connection: Connection) -> None:
             if not force:
                 (await ask_readiness(ledger, now.consortium, protocol.version)).require_enough()
             height = await fill_blocks(ledger, height, last, blocks)
-        elif protocol.version == 1:
+        elif protocol == GENESIS_PROTOCOL:
             raise LedgerError(Code.PROTOCOL_TOO_OLD, "no newer one is agreed on")
         return protocol, height
 
@@ -63,7 +63,7 @@ def activate(blocks: int, force: bool, connection: Connection) -> None:
 
 def protocol_json(protocol: Protocol | None, height: int) -> dict[str, Any]:
     """Returns the protocol of the block after `height`, and a pending one; null if unknown."""
-    is_pending = protocol is not None and protocol.at(height + 1) < protocol.version
+    is_pending = protocol is not None and protocol.is_pending(height + 1)
     return {
         "protocol": protocol and protocol.at(height + 1),
         "pending_protocol": protocol.version if protocol and is_pending else None,
@@ -75,7 +75,7 @@ def protocol_text(protocol: Protocol, height: int) -> str:
     """Says which protocol is in force after a block, and how to reach a pending one."""
     version = protocol.at(height + 1)
     text = f"Protocol {version} is in force."
-    if version < protocol.version:
+    if protocol.is_pending(height + 1):
         text += f" {pending_text(ChangeProtocol(protocol.version, protocol.activation_height))}"
     return text
 

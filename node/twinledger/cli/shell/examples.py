@@ -8,6 +8,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import remember_options
+from twinledger.cli.shell.answers import Answer, finish
 from twinledger.cli.shell.options import EVERYDAY, HEADINGS, HeadedOption
 from twinledger.cli.shell.output import explanations, use_json
 
@@ -33,19 +34,22 @@ class ExampledCommand(click.Command):
         if isinstance(self, click.Group):
             return
         text = "Also print the general caveats and the details."
-        if "--explain" not in own:  # a former name takes over the options of its command
-            self.params.append(click.Option(["--explain"], is_flag=True, help=text))
+        self.params.append(click.Option(["--explain"], is_flag=True, help=text))
         if json:
             text = "Print JSON; errors too, as one object on standard error."
             self.params.append(click.Option(["--json"], is_flag=True, help=text))
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Runs the command; any advice that it leads to carries its options."""
+        """Runs the command and prints its answer. Any advice in it carries the same options."""
         remember_options(ctx)
         if ctx.params.pop("json", False):
             use_json()
         with explanations(wanted=ctx.params.pop("explain", False)):
-            return super().invoke(ctx)
+            answer = super().invoke(ctx)
+            if isinstance(answer, Answer):
+                finish(answer)
+                return None
+            return answer
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Lists the everyday options, the example, and then the other options."""

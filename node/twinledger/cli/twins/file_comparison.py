@@ -5,9 +5,9 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.bulk.importing.samples.classifying import Clash, Dialect, classify
+from twinledger.bulk.importing.samples.private import unseen_periods
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
-from twinledger.client.internal import writing
 from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.reading import FormerSamples, former_samples, sample_identity
 from twinledger.core.inputs.cells import value_label
@@ -66,7 +66,7 @@ async def recorded_before(
 
 
 def _require_seen(samples: Samples, file: SampleFile) -> None:
-    for period in writing.unseen_periods(samples) if samples.gaps else ():
+    for period in unseen_periods(samples) if samples.gaps else ():
         if times_us := set(filter(period.__contains__, file.times_us)).difference(samples.times_us):
             time = Timestamp(min(times_us)).isoformat()
             detail = f"it may have a sample of {time} that you cannot read now"

@@ -32,6 +32,7 @@ from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.plain_values import PlainValues
 from twinledger.client.wire import request
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.limits import SECOND_US
@@ -50,13 +51,12 @@ _ONLY_ADMINS: Final = (
 )
 
 
-async def require_protocol_2(
-    session: Session, timeout_seconds: float | None, things: str = "approvals"
+async def require_feature(
+    session: Session, feature: Feature, timeout_seconds: float | None
 ) -> None:
-    """Raises PROTOCOL_TOO_OLD unless the next block can hold some `things`, by a node's word."""
+    """Raises PROTOCOL_TOO_OLD unless the next block has a feature, by one node's word."""
     state = await session.read(read_consortium, timeout_seconds)
-    if state.protocol_in_force == 1:
-        raise LedgerError(Code.PROTOCOL_TOO_OLD, f"{things} need version 2")
+    feature.require(state.protocol_in_force)
 
 
 def buyers_by_admin(changes: Sequence[Operation], parties: Collection[str]) -> list[str]:
@@ -110,7 +110,7 @@ class Asker:
         build = partial(operations.ask_approval, reason=terms.reason, lifetime_us=lifetime_us)
         draft = build(waiting, terms.approvers or [f"identity:{self._sender.signer().identity}"])
         read_operation(draft, self._session.limits)
-        await require_protocol_2(self._session, seconds)
+        await require_feature(self._session, Feature.APPROVALS, seconds)
         await self._refuse_private(waiting, seconds)
         if not isinstance(plan := what, WritePlan):
             plan = await self._writer.planner.plan(

@@ -13,6 +13,7 @@ from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode
 from twinledger.client.connection.shared_streams import SharedStreams
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import Protocol
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
@@ -105,7 +106,7 @@ class Session:
         time: The ledger's time, by which transactions expire.
         limits: Those at the newest certified head or, without one, as a node reports them.
         streams: The streams that its concurrent submissions share.
-        has_protocol_3: Whether any node has said that it is agreed. It stays true.
+        allows_private_series: Whether any node has said that the agreed protocol has them.
         takes_private_writes: False if a node without TLS has said that it refuses them.
         public_series: Series, each with its twin, that a stream need not ask about again.
     """
@@ -121,7 +122,7 @@ class Session:
     streams: SharedStreams = field(default_factory=SharedStreams)
     tasks: set[asyncio.Task[Any]] = field(default_factory=set)
     """Reads that several calls share. They end with the client."""
-    has_protocol_3: bool = False
+    allows_private_series: bool = False
     takes_private_writes: bool = True
     public_series: set[tuple[str, str]] = field(default_factory=set)
     _spared_until: dict[Endpoint, float] = field(default_factory=dict)
@@ -134,16 +135,16 @@ class Session:
         task.add_done_callback(lambda it: it.cancelled() or it.exception())
 
     def knows_protocol(self) -> bool:
-        """Returns whether `has_protocol_3` needs no question."""
-        return self.has_protocol_3 or monotonic() < self._protocol_known_until
+        """Returns whether `allows_private_series` needs no question."""
+        return self.allows_private_series or monotonic() < self._protocol_known_until
 
     def note_protocol(self, record: bytes) -> None:
         """Takes a node's record of the protocol."""
-        if record and Protocol.decode(record).version >= 3:  # noqa: PLR2004
-            self.has_protocol_3 = True
+        if record and Feature.PRIVATE_SERIES.is_in(Protocol.decode(record).version):
+            self.allows_private_series = True
 
     def believe_protocol(self) -> None:
-        """Has `has_protocol_3` count for a minute, also if it is false."""
+        """Has `allows_private_series` count for a minute, also if it is false."""
         self._protocol_known_until = monotonic() + _PROTOCOL_SECONDS
 
     def check_private_write(self) -> None:

@@ -22,6 +22,7 @@ from twinledger.client.reading.series.filled_hours import hour_of
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
 from twinledger.client.sending.packing import Cost, Room
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import Limits
@@ -30,7 +31,6 @@ from twinledger.core.twins.rules.definitions import RuleKind
 from twinledger.core.twins.rules.expressions import BEFORE
 from twinledger.core.twins.series.corrections import Corrector, SampleChange
 from twinledger.core.twins.series.range_totals import Totals
-from twinledger.core.twins.series.recounts import OUTLINES_SINCE_PROTOCOL
 
 RECOUNT_NEEDED: Final = (Code.HOUR_CHANGED, Code.RECOUNT_MISSING)
 """The rejections that another recount can remove."""
@@ -88,7 +88,7 @@ class Recounting:
             hours.is_compared = any(f"{each}/".startswith(path) for each in paths)
             if hours.is_compared:
                 agreed = await hours.reads.consortium(None, allow_uncertified=True)
-                hours.is_compared = agreed.protocol_in_force >= OUTLINES_SINCE_PROTOCOL
+                hours.is_compared = Feature.CORRECTION_OUTLINES.is_in(agreed.protocol_in_force)
         return hours.is_compared
 
     async def transactions(self, last: Sequence[Operation]) -> list[list[Operation]]:

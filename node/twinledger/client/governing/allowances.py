@@ -6,6 +6,7 @@ from twinledger.client import proofs
 from twinledger.client.ledger import Ledger
 from twinledger.core.consortium.governance import allowances
 from twinledger.core.consortium.governance.allowances import ALLOWANCES_KEY, TOTAL, Use
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.ledger.state import StateView
@@ -44,7 +45,7 @@ async def read_uses(ledger: Ledger) -> list[MemberUse]:
 async def _voted_uses(ledger: Ledger) -> dict[str, Use | None]:
     now = await ledger.consortium()
     members = [str(each.name) for each in now.consortium.members]
-    if now.protocol_in_force < allowances.PROTOCOL:
+    if not Feature.ALLOWANCES.is_in(now.protocol_in_force):
         return dict.fromkeys(members)
     proof = await ledger.prove(proofs.state([ALLOWANCES_KEY, *map(allowances.used_key, members)]))
     values = {each.key: each.value for each in cast("StateClaim", proof.proven.disclosed).values}

@@ -4,7 +4,7 @@ from twinledger.client.alarms import closing as closing
 from twinledger.client.approvals.approvals import declining as declining
 from twinledger.client.approvals.asker import Asker as Asker
 from twinledger.client.approvals.asker import buyers_by_admin as buyers_by_admin
-from twinledger.client.approvals.asker import require_protocol_2 as require_protocol_2
+from twinledger.client.approvals.asker import require_feature as require_feature
 from twinledger.client.approvals.conditions import alarm_sentences as alarm_sentences
 from twinledger.client.approvals.conditions import check_seen as check_seen
 from twinledger.client.approvals.conditions import limit_sentences as limit_sentences

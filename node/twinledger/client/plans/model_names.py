@@ -17,6 +17,7 @@ from twinledger.client.plans.consequences.cache import all_rules
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.twins.models.naming import (
     LABEL_PREFIX,
@@ -31,8 +32,6 @@ _FOR_ALL_VERSIONS: Final = ("put_fleet_rule", "delete_fleet_rule", "set_private_
 _NAMING: Final = ("create_twin", "migrate_twin", *_FOR_ALL_VERSIONS)
 _REMEMBER_SECONDS: Final = 60.0
 """How long a stream of writes goes by the models and labels that were read last."""
-_PROTOCOL_WITH_FLEETS: Final = 2
-_PROTOCOL_WITH_PRIVATE_MODELS: Final = 3
 
 
 class ModelResolver:
@@ -133,11 +132,11 @@ async def _uses_label(reads: Reads, member: str, label: str) -> bool:
         if rule.definition.model == label and member in rule.accepted_by and not rule.disabled:
             return True
     protocol = (await reads.consortium(None, allow_uncertified=True)).protocol_in_force
-    if protocol >= _PROTOCOL_WITH_FLEETS:
+    if Feature.FLEET_RIGHTS.is_in(protocol):
         rights = await reads.fleet_rules(member, None)
         if any(each.model == label for each in rights):
             return True
-    if protocol >= _PROTOCOL_WITH_PRIVATE_MODELS:
+    if Feature.PRIVATE_SERIES.is_in(protocol):
         with suppress_codes(Code.ACCESS_DENIED):  # only a proof of absence can be denied
             raw = await reads.state_record(private_models_key(member))
             return raw is not None and label in decode_private_models(raw)

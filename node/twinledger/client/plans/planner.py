@@ -279,7 +279,7 @@ class Planner:
                 refuses=False,
                 is_thorough=is_thorough,
             )
-        if self._session.has_protocol_3:
+        if self._session.allows_private_series:
             async with best_effort(self._session, seconds):
                 plan = await self.with_blind_rules(WritePlan((*every,)), seconds)
                 findings += [Finding(each.code, each) for each in plan.findings]

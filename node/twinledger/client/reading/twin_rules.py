@@ -15,6 +15,7 @@ from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_access import state_unless_denied
 from twinledger.client.records.rules import TwinRule
 from twinledger.client.samples import Samples, in_order_of_time
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.queries.twin_rules import twin_rules
@@ -76,7 +77,9 @@ async def following(
 
     A node that lies only gets the transfer rejected, since the ledger compares the list.
     """
-    if (await session.read(read_consortium, timeout_seconds)).protocol_in_force > 1:
+    if Feature.SECOND_EDITION.is_in(
+        (await session.read(read_consortium, timeout_seconds)).protocol_in_force
+    ):
         with suppress_codes(Code.TWIN_NOT_FOUND):
             rules = await reported(
                 session, twin_id, timeout_seconds, [pb.TwinMove(owner=new_owner)]
@@ -96,7 +99,9 @@ async def in_order_for_rules(
     ordered = {series: in_order_of_time(each) for series, each in samples.items()}
     if all(ordered[series] is each for series, each in samples.items()):
         return samples
-    if (await session.read(read_consortium, timeout_seconds)).protocol_in_force > 1:
+    if Feature.SECOND_EDITION.is_in(
+        (await session.read(read_consortium, timeout_seconds)).protocol_in_force
+    ):
         with suppress_codes(Code.TWIN_NOT_FOUND):
             rules = await reported(session, twin_id, timeout_seconds)
             if any(each.definition.HasField("second") for each in rules):

@@ -12,13 +12,14 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.records.access import AccessDecision, Explanation, TwinPolicy
 from twinledger.core.consortium import identities, members
+from twinledger.core.consortium.governance.features import FIRST_VERSION, Feature
 from twinledger.core.consortium.governance.protocol import PROTOCOL_KEY, Protocol
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.state import StateView
 from twinledger.core.twins.access import READ_ALL, Access
 from twinledger.core.twins.access_rules import FleetRule, Permission, permissions_under, read_path
-from twinledger.core.twins.custody import SINCE_PROTOCOL, custodian_of, custody_key
+from twinledger.core.twins.custody import custodian_of, custody_key
 from twinledger.core.twins.fleets import decode_fleet, fleet_key, fleet_rules
 from twinledger.core.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
 from twinledger.core.twins.policy import NO_POLICY, Policy, policy_key
@@ -117,10 +118,13 @@ async def _access(
         if raw_twin is None:
             raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
         twin, now_us = TwinRecord.decode(checked, raw_twin), light.session.time.now_us
-        version = 1 if raw_protocol is None else Protocol.decode(raw_protocol).at(height + 1)
-        if version > 1 and fleet_key(twin.owner) not in values:
+        version = (
+            FIRST_VERSION if raw_protocol is None else Protocol.decode(raw_protocol).at(height + 1)
+        )
+        if Feature.FLEET_RIGHTS.is_in(version) and fleet_key(twin.owner) not in values:
             keys[4:] = [fleet_key(twin.owner)]  # all must be of one height
-            keys += [custody_key(checked)] * (version >= SINCE_PROTOCOL)
+            if Feature.CUSTODY.is_in(version):
+                keys.append(custody_key(checked))
             continue
         rules = NO_POLICY if raw_policy is None else Policy.decode(raw_policy)
         if raw_fleet := values.get(fleet_key(twin.owner)):

@@ -35,6 +35,7 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, Stage, TransactionStatus
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.core.consortium import identities, members
+from twinledger.core.consortium.governance.features import FIRST_VERSION, Feature
 from twinledger.core.consortium.governance.proposals import (
     COUNT_KEY,
     Proposal,
@@ -78,7 +79,6 @@ else:
     verified_streams = deferred("twinledger.client.reading.verified_streams")
 
 
-_PRIVATE_SERIES_SINCE = 3
 _FIRST_SECONDS = 4.0
 """How long to wait for the chain's very first certified head; `connect` waited as long."""
 _UNPROVABLE = "cannot be proven while certification waits; commands show it with --unverified"
@@ -91,7 +91,7 @@ class VerifiedReads:
         self._session = session
         self._light = light
         self._plain = PlainReads(session)
-        self._protocol = -1, 1
+        self._protocol = -1, FIRST_VERSION
         """A certified height, and the version in force at it."""
 
     @property
@@ -261,13 +261,13 @@ class VerifiedReads:
     ) -> PrivateSeries | None:
         """Returns the record of a series, if it is private. No single node can deny that."""
         light, (height, version) = self._light, self._protocol
-        if version < _PRIVATE_SERIES_SINCE and height < light.certified_height:
+        if not Feature.PRIVATE_SERIES.is_in(version) and height < light.certified_height:
             height, raw = light.certified_height, None
             with suppress_codes(Code.ACCESS_DENIED):  # only its absence is hidden from some
                 raw = (await light.state([PROTOCOL_KEY], timeout_seconds))[0][PROTOCOL_KEY]
             version = Protocol.decode(raw).at(height) if raw else version
             self._protocol = height, version
-        if version < _PRIVATE_SERIES_SINCE:
+        if not Feature.PRIVATE_SERIES.is_in(version):
             return None
         with suppress_codes(Code.ACCESS_DENIED):  # likewise
             fields = {"twin_id": twin_id, "key": private_leaf_key(series)}

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from twinledger.client.records.twins import origin_from_message
 from twinledger.core.consortium.governance import allowances
 from twinledger.core.consortium.governance.changes import Change, ChangeProtocol
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.proposals import Proposal, Status
 from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
 from twinledger.core.consortium.identities import IdentityRecord
@@ -90,7 +91,7 @@ class ConsortiumState:
         if self.protocol is None:
             raise LedgerError(Code.ACCESS_DENIED, "planning is for admins and auditors")
         if allowances.settings_in(change):
-            self.protocol.require(allowances.PROTOCOL, self.height + 1)
+            self.protocol.require(Feature.ALLOWANCES.since, self.height + 1)
         return plan_module.plan(self.consortium, self.protocol, change, self.height + 1)
 
     def plan_of(self, proposal: Proposal) -> "plan_module.Plan":

@@ -132,7 +132,7 @@ def require_protocol(definition: RuleDefinition, protocol: Protocol, height: int
     try:
         protocol.require(protocol_of_definition(definition), height)
     except LedgerError as error:
-        if protocol_of_definition(unprotected) <= protocol.at(height):
+        if protocol.has(protocol_of_definition(unprotected), height):
             error.detail += (
                 f". Without that, the rule cannot protect its"
                 f" {print_protected(definition.second.protects)}. To add it all the same, write"

@@ -151,7 +151,7 @@ class Disclosure:
     def failure(self, error: LedgerError, transaction_id: bytes, node: RemoteNode) -> LedgerError:
         """Returns a node's error for a transaction, as `KeptOut` if it is such a refusal."""
         if error.code is Code.SERIES_IS_PRIVATE:
-            self._session.has_protocol_3 = True
+            self._session.allows_private_series = True
         if isinstance(error, NotAccepted) and kept_out_operation(error) is not None:
             return KeptOut.of(error, transaction_id, is_final=self._session.is_own(node.endpoint))
         return error

@@ -15,6 +15,7 @@ from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS,
 from twinledger.client.connection.failures import NotSigned, NotTrusted
 from twinledger.client.connection.nodes import RemoteNode, needed
 from twinledger.client.connection.session import Session
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.system.rpc import RETRYABLE, end_if_cancelled, from_answer
 from twinledger.v1.consortium_service_pb2 import GetConsortiumRequest
@@ -85,17 +86,17 @@ async def has_private_series(session: Session) -> bool:
             raise
         except LedgerError as error:
             _logger.info("cannot tell which protocol the ledger has: %s", error.summary)
-    return session.has_protocol_3
+    return session.allows_private_series
 
 
 async def require_private_series(session: Session, seconds: float | None) -> None:
     """Raises PRIVACY_NEEDS_TLS or PROTOCOL_TOO_OLD unless a series can be private by now."""
     session.check_private_write()
-    if not session.has_protocol_3:
+    if not session.allows_private_series:
         await session.linearize(seconds)
         await session.read(partial(_note_protocol, session), seconds)
-    if not session.has_protocol_3:
-        raise LedgerError(Code.PROTOCOL_TOO_OLD, "it needs protocol 3")
+    if not session.allows_private_series:
+        raise Feature.PRIVATE_SERIES.missing()
 
 
 async def _ask_protocol(session: Session, seconds: float) -> None:

@@ -8,6 +8,7 @@ transactions that execution will accept.
 
 from __future__ import annotations
 
+from twinledger.core.consortium.governance.features import FIRST_VERSION
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.identities import IdentityRecord, find_identity
 from twinledger.core.execution.transaction import Transaction
@@ -26,7 +27,7 @@ def check_chain(transaction: Transaction, chain_id: bytes) -> None:
 
 def check_protocol(transaction: Transaction, state: StateView, height: int) -> None:
     """Raises PROTOCOL_TOO_OLD if the block of a height lacks something that a transaction uses."""
-    if transaction.protocol > 1:
+    if transaction.protocol != FIRST_VERSION:
         load_protocol(state).require(transaction.protocol, height)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.core.consortium.governance.features import FIRST_VERSION, Feature
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.consortium.members import Consortium
@@ -108,7 +109,7 @@ class BlockJudge:
     def _under_protocol(self, prepared: Prepared) -> Prepared:
         """Returns a transaction as malformed if this block's protocol version cannot parse it."""
         transaction = prepared.transaction
-        if transaction is None or transaction.protocol == 1:
+        if transaction is None or transaction.protocol == FIRST_VERSION:
             return prepared
         error = self._state.attempt(check_protocol, transaction, self._state, self._height)
         return prepared if error is None else Prepared(prepared.raw, None, error, prepared.limits)
@@ -205,7 +206,7 @@ class BlockJudge:
     ) -> None:
         """Applies the operations in order, then approvals and rules, and appends their events."""
         authors_may_differ = False
-        details: list[Detail] | None = [] if self._protocol > 1 else None
+        details: list[Detail] | None = [] if Feature.SECOND_EDITION.is_in(self._protocol) else None
         for operation_index, operation in enumerate(transaction.operations):
             offer_interpreter_lock()
             if authors_may_differ:
@@ -228,7 +229,9 @@ class BlockJudge:
             authors_may_differ = operation.kind.may_end_keys
             if authors_may_differ:
                 self._identities.clear()
-        if transaction.protocol > 1 and any(each.kind is EventKind.APPROVED for each in events):
+        if Feature.APPROVALS.is_in(transaction.protocol) and any(
+            each.kind is EventKind.APPROVED for each in events
+        ):
             self._identities.clear()
             self._approval_pass = ApprovalPass(self._state, context, events)
             self._approval_pass.run(draft)

@@ -20,7 +20,6 @@ from typing import Final
 
 from twinledger.core.consortium.governance.allowances import (
     ALLOWANCES_KEY,
-    PROTOCOL,
     TOTAL,
     Use,
     allowance_of,
@@ -28,6 +27,7 @@ from twinledger.core.consortium.governance.allowances import (
     use_of,
     used_key,
 )
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.execution.transaction import Transaction
@@ -63,7 +63,7 @@ class Meter:
     @classmethod
     def of(cls, state: StateView, height: int, time_us: int) -> Meter | None:
         """Returns the meter of the block after a state; None if nobody has an allowance."""
-        if load_protocol(state).at(height) < PROTOCOL:
+        if not Feature.ALLOWANCES.is_in(load_protocol(state).at(height)):
             return None
         allowances = read_numbers(state.get(ALLOWANCES_KEY))
         return cls(allowances, time_us) if allowances else None

@@ -8,6 +8,7 @@ from dataclasses import replace
 from twinledger.consensus import BadConfiguration, Configuration
 from twinledger.core.consortium.configuration import CONFIGURATION_KEY, with_votes
 from twinledger.core.consortium.files.genesis import Genesis
+from twinledger.core.consortium.governance.features import FIRST_VERSION
 from twinledger.core.consortium.governance.protocol import (
     KNOWN_VERSIONS,
     PROTOCOL_KEY,
@@ -183,7 +184,7 @@ def _seal(
 def genesis_block(genesis: Genesis) -> Execution:
     """Returns the block at height 0: no transactions, and the writes of the genesis file."""
     records = genesis.writes()
-    if genesis.protocol > 1:
+    if genesis.protocol != FIRST_VERSION:
         records[PROTOCOL_KEY] = Protocol(genesis.protocol).after_block(0).encode()
     writes: dict[bytes, bytes | None] = dict(sorted(records.items()))
     tree = update(_NoPages(), None, 0, writes)

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import combinations, islice
 from typing import Any, Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.identities import (
     IDENTITIES,
@@ -51,7 +52,6 @@ from twinledger.core.twins.records import SeriesSpan, TwinRecord
 from twinledger.core.twins.rules import binding, records
 from twinledger.core.twins.rules.deciding import NOTICES
 from twinledger.core.twins.rules.definitions import RuleKind
-from twinledger.core.twins.rules.old_data import SINCE_PROTOCOL
 from twinledger.core.twins.rules.protection import Objection, Protection
 from twinledger.core.twins.state_keys import series_key, series_leaf_key
 from twinledger.core.twins.visibility import Visibility
@@ -271,7 +271,9 @@ def _ended_for_member(state: SortedState, member: str, operation: Operation) -> 
 
 def _mended(state: SortedState, twin: TwinRecord, correction: Any) -> Iterator[str]:
     """Yields the requirements that compare a latest sample, which is corrected, with the last."""
-    if not correction.changes or load_protocol(state).version < SINCE_PROTOCOL:
+    if not correction.changes or not Feature.CORRECTION_OUTLINES.is_in(
+        load_protocol(state).version
+    ):
         return
     raw = state.get(series_key(twin.twin_id, correction.series))
     latest_us = None if raw is None else SeriesSpan.decode(raw).latest_us

@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import Any, NewType
 
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.core.consortium.governance.features import FIRST_VERSION, Feature
 from twinledger.core.ledger import names
 from twinledger.core.ledger.content.reference import FILE
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -52,7 +53,9 @@ class Permission(IntFlag):
 
 def permissions_under(protocol: int) -> Permission:
     """Returns all permissions of a protocol version."""
-    return ~Permission(0) | (Permission.CORRECT if protocol > 1 else Permission(0))
+    return ~Permission(0) | (
+        Permission.CORRECT if Feature.CORRECTIONS.is_in(protocol) else Permission(0)
+    )
 
 
 class Effect(IntEnum):
@@ -309,11 +312,21 @@ def read_sign_off(message: access_pb2.SignOff, limits: Limits) -> SignOff:
 
 def protocol_of(subjects: Iterable[str], permissions: Iterable[int] = ()) -> int:
     """Returns the first protocol version that has these valid subjects and wire permissions."""
-    parsed = [Subject.parse(text) for text in subjects]
-    if any(each.of_custodian for each in parsed):
-        return 3
-    names_delegates = any(each.role is Role.DELEGATE for each in parsed)
-    return 2 if names_delegates or access_pb2.PERMISSION_CORRECT in permissions else 1
+    features = features_of(subjects)
+    if access_pb2.PERMISSION_CORRECT in permissions:
+        features.add(Feature.CORRECTIONS)
+    return max([feature.since for feature in features], default=FIRST_VERSION)
+
+
+def features_of(subjects: Iterable[str]) -> set[Feature]:
+    """Returns the features that these valid subjects need."""
+    features = set[Feature]()
+    for subject in map(Subject.parse, subjects):
+        if subject.of_custodian:
+            features.add(Feature.CUSTODY)
+        if subject.role is Role.DELEGATE:
+            features.add(Feature.DELEGATES)
+    return features
 
 
 def _expiry(message: Any) -> int | None:

@@ -21,7 +21,6 @@ from twinledger.core.ledger.names import MemberName, TwinId
 from twinledger.core.ledger.state import StateView, split_leaf
 from twinledger.core.twins.records import Origin, TwinRecord
 
-SINCE_PROTOCOL: Final = 3
 CUSTODY: Final[bytes] = b"custody/"
 ENTRIES: Final[bytes] = b"custody-entry/"
 CUSTODY_TALLY: Final[bytes] = b"custody"

@@ -12,6 +12,7 @@ from sqlalchemy import Row, select, tuple_
 
 from twinledger.client import TwinUpdate
 from twinledger.client.internal.writing import from_message
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.ledger.receipt import UNKNOWN_DURATION
@@ -220,7 +221,7 @@ class _Transaction:
 
     def _may_owe(self, row: Row[Any]) -> bool:
         """Returns whether an earlier firing may have left out a command or a desired value."""
-        is_possible = consortium.protocol_in_force(self.view) >= old_data.SINCE_PROTOCOL
+        is_possible = Feature.OLD_DATA.is_in(consortium.protocol_in_force(self.view))
         if not (is_possible and any(map(old_data.commands, self._definition(row).actions))):
             return False
         query = select(_FIRINGS.height).filter_by(twin_id=row.twin_id, rule=row.rule, failed=False)

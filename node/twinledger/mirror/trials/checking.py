@@ -20,6 +20,7 @@ from twinledger.client.rule_text import (
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.twins.models import read_model
 from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.core.twins.rules.definitions import newest_edition
 from twinledger.core.twins.rules.records import version_name
 from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.mirror.database import schema
@@ -81,7 +82,7 @@ def checked(view: View, text: str) -> Checked:
         others=_accepted_derives(view),
         properties=_properties(view, definition),
         members=[each.name for each in consortium.current(view).members],
-        default_edition=min(consortium.protocol_in_force(view), 2),
+        default_edition=newest_edition(consortium.protocol_in_force(view)),
         model_names=model_names,
     )
     require_protocol(result.definition, consortium.protocol(view), view.newest_height + 1)

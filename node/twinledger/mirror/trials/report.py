@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.core.ledger.untrusted import shortened
 from twinledger.core.proofs.wording.catalogue import describe
@@ -237,7 +238,7 @@ class Report:
                 "It assumes that the rule was accepted when the period began, and that a mirror"
                 " triggered it without delay, up to the period's end or now."
             )
-        if self.protocol >= old_data.SINCE_PROTOCOL and any(map(old_data.commands, rule.actions)):
+        if Feature.OLD_DATA.is_in(self.protocol) and any(map(old_data.commands, rule.actions)):
             yield "For old samples, the ledger leaves out the commands and desired values."
         if rule.kind is RuleKind.DERIVE and second.terms.binds:
             yield "It assumes that no later rule derives the same property, which makes this fail."

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, NamedTuple
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.canonical import encode
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.limits import Limits
@@ -208,7 +209,7 @@ class Turn:
         time_us = violation_us(rule.expression, second, moments, step.now_us, self.budget)
         if time_us is None:
             return
-        knows_neighbours = self._case.protocol >= old_data.SINCE_PROTOCOL
+        knows_neighbours = Feature.CORRECTION_OUTLINES.is_in(self._case.protocol)
         if knows_neighbours and second.reads_before and moments.is_corrected:
             self.unknown = _MAY_MEND  # it goes by recounts, of which the mirror has no history
             return
@@ -248,7 +249,7 @@ class Turn:
 
     def _watcher(self, second: Second) -> Watcher:
         # A replay leaves nothing out for its age, so no later sample may make up for anything.
-        protocol = self._case.protocol if second.silent else 2
+        protocol = self._case.protocol if second.silent else Feature.SECOND_EDITION.since
         return Watcher(self._rule, second, self, self.step.now_us, self.budget, protocol)
 
     def _arrivals(self) -> dict[str, Arrivals]:
@@ -344,7 +345,7 @@ class Turn:
     def written_us(self, is_past: bool) -> int:
         """Returns the last sign of life of the values that must be silent, or 0."""
         values, times_us = self._before if is_past else self.after, [0]
-        knows_old_data = self._case.protocol >= old_data.SINCE_PROTOCOL
+        knows_old_data = Feature.OLD_DATA.is_in(self._case.protocol)
         for path in self._case.condition.silent:
             key, doubt = holder_of(path, values.get), values.columns.get(DOUBT)
             if type(value := values.get(key)) is Unreadable or doubt:

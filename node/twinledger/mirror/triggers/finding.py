@@ -11,6 +11,7 @@ from typing import Final
 
 from sqlalchemy import Connection, bindparam, case, select
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -18,7 +19,6 @@ from twinledger.core.ledger.limits import HOUR_US, MINUTE_US, SECOND_US
 from twinledger.core.ledger.receipt import EventKind
 from twinledger.core.twins import tallies
 from twinledger.core.twins.fleets import fleet_key
-from twinledger.core.twins.rules.old_data import SINCE_PROTOCOL
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database, planning_once
 from twinledger.mirror.triggers.fair_queue import FairQueue, Lane
@@ -30,7 +30,6 @@ SWEEP_US: Final = HOUR_US
 _CROWDED_SWEEP_US: Final = MINUTE_US
 _LAG_US_MAX: Final = 5 * SECOND_US
 _SLICE_S: Final = 0.03
-_PRIVATE_SINCE: Final = 3
 _SWEEP_PAGE: Final = 200
 _UPDATES_PAGE: Final = 10_000
 
@@ -168,13 +167,17 @@ class Finder:
             return
         if height != self.height and not self.is_needed:
             protocol, after = load_protocol(state).at(height + 1), self.height
-            if protocol >= _PRIVATE_SINCE and not self._has_private and tallies.has_private(state):
+            if (
+                Feature.PRIVATE_SERIES.is_in(protocol)
+                and not self._has_private
+                and tallies.has_private(state)
+            ):
                 self._has_private, after = True, -1  # now older rules can be due too
-            is_time = protocol > 1 and self._has_rules(connection, state, after)
+            is_time = Feature.TRIGGERS.is_in(protocol) and self._has_rules(connection, state, after)
             self._updates_height = height if is_time else self._updates_height
         elif height != self.height and not self._has_private and tallies.has_private(state):
             self._has_private = is_time = True
-        is_time = (self._reaches_protocol_3(state, height) and self.is_needed) or is_time
+        is_time = (self._begins_to_know_old_data(state, height) and self.is_needed) or is_time
         if is_time or (height != self.height and self.is_needed):
             self._take_rules(connection, state)
         if is_time:
@@ -186,12 +189,12 @@ class Finder:
             while self.schedule.crowded:
                 self._sweep(self.schedule.crowded.pop(), None)
 
-    def _reaches_protocol_3(self, state: RuleState, height: int) -> bool:
+    def _begins_to_know_old_data(self, state: RuleState, height: int) -> bool:
         """Returns True once. Old samples are no sign of life then, so silences are due earlier."""
-        if height == self.height or self._protocol >= SINCE_PROTOCOL:
+        if height == self.height or Feature.OLD_DATA.is_in(self._protocol):
             return False
         self._protocol = load_protocol(state).at(height + 1)
-        return self._protocol >= SINCE_PROTOCOL
+        return Feature.OLD_DATA.is_in(self._protocol)
 
     def _has_rules(self, connection: Connection, state: RuleState, after: int) -> bool:
         versions = connection.execute(_NEW_VERSIONS, {"after": after}).all()

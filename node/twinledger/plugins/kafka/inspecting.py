@@ -9,6 +9,7 @@ from twinledger.client import Identity, Ledger, connect, operations
 from twinledger.client.internal.writing import has_private_series, writer_of
 from twinledger.connectors.mapping.remarks import destination_remark, privacy_remark
 from twinledger.connectors.problems import Problem, Problems
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.plugins.kafka.clients import Cluster, Reader
@@ -191,6 +192,6 @@ async def _check_positions(settings: Settings, cluster: Cluster | None, ledger: 
 async def _check_mapping(settings: Settings, ledger: Ledger, mapping: TopicMapping) -> str:
     is_private = mapping.is_private() or settings.recording.is_private()
     if is_private and not await has_private_series(writer_of(ledger).session):
-        raise LedgerError(Code.PROTOCOL_TOO_OLD, "readers need protocol 3")
+        raise Feature.PRIVATE_SERIES.missing()
     privacy = privacy_remark(mapping, settings.recording, settings.readings)
     return await destination_remark(ledger, mapping) + privacy

@@ -9,6 +9,7 @@ from collections.abc import Container
 from dataclasses import dataclass, field
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import PROTOCOL_KEY, load_protocol
 from twinledger.core.execution.results import Execution
 from twinledger.core.execution.transaction import Transaction
@@ -34,7 +35,6 @@ from twinledger.server.storage.chain.store import ChainStore
 from twinledger.v1.operation_pb2 import Approve, CreateTwin, MigrateTwin, TransferTwin
 from twinledger.v1.private_series_pb2 import BindSeries, SetPrivateModel
 
-_PROTOCOL: Final = 3
 _PLAIN_MAX: Final = 1 << 17
 _MOVES: Final = frozenset({CreateTwin, MigrateTwin, TransferTwin})
 _TURNS: Final = frozenset({*_MOVES, BindSeries, SetPrivateModel, Approve})
@@ -62,7 +62,7 @@ class SeriesScreen:
 
     def __post_init__(self) -> None:
         if self.chain.applied_height is not None:
-            self.is_on = load_protocol(self.chain).at(INT_MAX) >= _PROTOCOL
+            self.is_on = Feature.PRIVATE_SERIES.is_in(load_protocol(self.chain).at(INT_MAX))
             self._has_private = tallies.has_private(self.chain)
             self._has_models = bool(self.chain.keys_after(PRIVATE_MODELS, PRIVATE_MODELS, 1))
 

@@ -6,11 +6,12 @@ twin. Its checks before a write must go on working, so it gets the node's own an
 
 from collections.abc import Iterable, Mapping
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import TwinId
 from twinledger.core.ledger.state import SortedState
 from twinledger.core.twins.access_rules import CUSTODIAN
-from twinledger.core.twins.custody import SINCE_PROTOCOL, custodian_of
+from twinledger.core.twins.custody import custodian_of
 from twinledger.core.twins.fleets import FLEETS, decode_fleet, fleet_of_twin
 from twinledger.core.twins.policy import POLICIES, Policy, policy_key, policy_of_leaf
 from twinledger.core.twins.reading import find_twin
@@ -44,7 +45,7 @@ def name_custodian(
 def check_fleet(fleet: pb.GetFleetRulesResponse, member: str) -> None:
     """Refuses fleet rules that name the custodian. Nothing could say that some were left out."""
     if any(each.rule.subject.startswith(CUSTODIAN) for each in fleet.rules):
-        raise refusal(f"a fleet right of {member} names the custodian", SINCE_PROTOCOL)
+        raise refusal(f"a fleet right of {member} names the custodian", Feature.CUSTODY.since)
 
 
 def check_proven_access(
@@ -57,7 +58,7 @@ def check_proven_access(
     if reason := _dependence(visibility.state, values):
         if not visibility.whole:
             raise LedgerError(Code.ACCESS_DENIED, f"{reason}, so this client gets no proof of it")
-        raise refusal(reason, SINCE_PROTOCOL)
+        raise refusal(reason, Feature.CUSTODY.since)
 
 
 def _dependence(state: ChainReader, values: Mapping[bytes, bytes | None]) -> str:
@@ -81,7 +82,7 @@ def check_snapshot(state: SortedState) -> None:
     own = (policy_of_leaf(raw) for _, raw in state.scan(POLICIES) if word in raw)
     shared = (it for _, raw in state.scan(FLEETS) for it in decode_fleet(raw).values())
     if _names_custodian(own) or _names_custodian(shared):
-        raise refusal("a right names the custodian", SINCE_PROTOCOL)
+        raise refusal("a right names the custodian", Feature.CUSTODY.since)
 
 
 def _names_custodian(policies: Iterable[Policy]) -> bool:

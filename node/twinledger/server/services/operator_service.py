@@ -135,7 +135,7 @@ class OperatorService:
         protocol = load_protocol(self.resources.stores.chain.newest)
         response.protocol_versions.extend(sorted(self.protocol_versions))
         response.protocol = protocol.at(response.applied_height + 1)
-        if response.protocol < protocol.version:
+        if protocol.is_pending(response.applied_height + 1):
             response.pending_protocol = protocol.version
             response.pending_protocol_height = protocol.activation_height
         if protocol.version not in self.protocol_versions:

@@ -20,6 +20,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.identities import IdentityRecord, find_identity
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.execution.checks import check_protocol, check_signers
@@ -68,7 +69,6 @@ from twinledger.v1 import block_pb2, operation_pb2, twin_service_pb2
 from twinledger.v1 import ledger_service_pb2 as pb
 
 logger = logging.getLogger(__name__)
-_PRIVATE_SINCE: Final = 3
 _BOOKKEEPING: Final = (TWIN_COUNT_KEY, COLLECTIONS)
 """Records that a change of a private twin only counts in. No outcome shows their content."""
 
@@ -113,7 +113,9 @@ def simulate_signed(
         if answers:
             operation, detail = min(answers)
             settled.refusal = Refusal(0, code, operation, author, detail)
-    elif (transaction.protocol >= _PRIVATE_SINCE or tallies.has_private(visibility.state)) and (
+    elif (
+        Feature.PRIVATE_SERIES.is_in(transaction.protocol) or tallies.has_private(visibility.state)
+    ) and (
         exposed := exposed_value(
             state, transaction.operations, authors[0].member, is_public=is_public
         )

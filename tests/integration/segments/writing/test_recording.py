@@ -199,7 +199,7 @@ def test_a_client_that_has_missed_the_upgrade_still_writes_in_private(site, clin
 
     async def write():
         async with site.connect() as ledger:
-            session_of(ledger).has_protocol_3 = False
+            session_of(ledger).allows_private_series = False
             await ledger.twins.record(twin, {"pulse": [(site.now, 1)], "heat": [(site.now, 2.0)]})
 
     asyncio.run(write())
@@ -218,7 +218,7 @@ def test_a_client_that_has_missed_the_upgrade_shows_no_value_to_another_member(
 
     async def write():
         async with site.connect() as ledger:
-            session_of(ledger).has_protocol_3 = False
+            session_of(ledger).allows_private_series = False
             session_of(ledger).believe_protocol()
             await ledger.twins.record(twin, {"word": [(site.now, SECRET)]})
 

@@ -48,7 +48,7 @@ def test_execution_leaves_nothing_to_import_in_the_middle_of_a_block():
 
 @pytest.mark.slow
 def test_type_checkers_see_the_very_modules_that_are_deferred():
-    package = Path(twinledger.core.ledger.deferred.__file__).parents[1]
+    package = Path(twinledger.core.ledger.deferred.__file__).parents[2]
     texts = [path.read_text("utf-8") for path in package.rglob("*.py")]
     texts = [text for text in texts if re.search(r"(?m)^    \w+ = deferred\(", text)]
     assert texts

@@ -93,7 +93,7 @@ def embeds(node: ast.AST, name: str | None) -> bool:
 
 @pytest.mark.slow
 def test_no_handler_copies_the_advice_of_an_error_into_another_text():
-    package = Path(inspect.getfile(LedgerError)).parents[1]
+    package = Path(inspect.getfile(LedgerError)).parents[2]
     texts = {path: path.read_text(encoding="utf-8") for path in package.rglob("*.py")}
     copies = [
         f"{path}:{handler.lineno}: use .summary or summary_of()"

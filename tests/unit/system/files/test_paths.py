@@ -7,7 +7,7 @@ import pytest
 
 from twinledger.system.files import paths
 
-SOURCES = Path(paths.__file__).parents[1]
+SOURCES = Path(paths.__file__).parents[2]
 
 
 def test_files_folders_and_absent_names_are_told_apart(tmp_path: Path) -> None:
@@ -25,9 +25,7 @@ def test_an_error_of_the_disk_is_raised(tmp_path: Path, question) -> None:
         question(tmp_path / ("x" * 300))
 
 
-@pytest.mark.parametrize(
-    "part", ["storage", "credentials", "maintenance", "node", "mirror/lake", "mirror/iceberg"]
-)
+@pytest.mark.parametrize("part", ["server", "system/credentials", "mirror/lake", "mirror/iceberg"])
 def test_nothing_that_looks_at_stored_data_or_keys_asks_pathlib(part: str) -> None:
     asking = re.compile(r"\.(exists|is_dir|is_file)\(\)")
     files = sorted((SOURCES / part).rglob("*.py"))

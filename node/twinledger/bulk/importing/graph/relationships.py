@@ -20,6 +20,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import to_message
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.inputs.fitting import Slot
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -123,7 +124,7 @@ class RelationshipComparison:
         """Returns the files' properties as the source's model takes them; none under protocol 1."""
         comparison, values = self._comparison, dict[str, Any]()
         entries = comparison.staging.described.get(key, ())
-        if entries and comparison.protocol == 1:
+        if entries and not Feature.RELATIONSHIP_PROPERTIES.is_in(comparison.protocol):
             comparison.losses[_NOT_STORED] += sum(len(each.properties) for each in entries)
             return {}
         model = comparison.model_of(key[0]) if entries and key[0] in comparison.models else None

@@ -29,6 +29,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.fitting import Slot
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import path_name, segment_name, twin_name
@@ -240,7 +241,7 @@ class TwinComparison:
         add_changes(operation.update_twin.changes, items)
         if twin is not None:
             (operation,) = reshaped([operation], twin_id, twin)
-            if self._comparison.protocol > 1:
+            if Feature.LATE_VALUES.is_in(self._comparison.protocol):
                 date_update(operation, twin, self._comparison.compared_at_us)
         write = self._write(operation, "properties", len(items), (twin_id,), entry)
         if self._room.share(write.cost) <= 1:

@@ -29,6 +29,7 @@ from twinledger.client.internal import writing
 from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import AskingTerms
 from twinledger.client.internal.writing import not_approvable, writer_of
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -178,7 +179,7 @@ async def pointing_to_ask(ledger: Ledger, error: LedgerError) -> LedgerError:
     if ctx is None or "ask" not in ctx.params or asking_terms():
         return error
     try:
-        await writing.require_protocol_2(session_of(ledger), _HINT_SECONDS)
+        await writing.require_feature(session_of(ledger), Feature.APPROVALS, _HINT_SECONDS)
     except LedgerError:
         return error
     advice = (

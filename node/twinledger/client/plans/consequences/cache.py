@@ -12,6 +12,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
+from twinledger.core.consortium.governance.features import FIRST_VERSION, Feature
 from twinledger.core.consortium.members import CONSORTIUM_KEY
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.deferred import deferred
@@ -115,7 +116,7 @@ class RuleCache:
         self._models: dict[str, dict[str, Model]] = {}
         self._read_at = self._failed_at = self._expired_at = self._renewed_at = -math.inf
         self._reading: asyncio.Task[None] | None = None
-        self._protocol = 1
+        self._protocol = FIRST_VERSION
         self._protocol_read_at = -math.inf
 
     @property
@@ -226,7 +227,7 @@ class RuleCache:
         if any(each.definition.second.subtypes for each in book.rules.values()):
             await self.read_models(book, [twin.model])
         has_terms = any(each.has_terms for each in self.rules)
-        if has_terms or (self.has_unlisted and await self.has_second_edition()):
+        if has_terms or (self.has_unlisted and await self.has(Feature.SECOND_EDITION)):
             rules = await twin_rules.reported(self._session, twin.id, None)
             followed = [each for each in rules if each.followed]
         return rulebook.Standing(twin.id, twin.owner, twin.model, followed)
@@ -255,16 +256,12 @@ class RuleCache:
             writing = self.writing[twin_id] = Writing(ids, latest_us, is_whole=is_whole)
         return writing
 
-    async def has_second_edition(self) -> bool:
-        """Returns whether protocol 2 is in force."""
-        return await self.has_protocol(2)
-
-    async def has_protocol(self, version: int) -> bool:
-        """Returns whether a version is in force, asking at most once for each `refresh`."""
-        if self._protocol < version and self._protocol_read_at < self._read_at:
+    async def has(self, feature: Feature) -> bool:
+        """Returns whether the protocol has a feature, asking at most once for each `refresh`."""
+        if not feature.is_in(self._protocol) and self._protocol_read_at < self._read_at:
             agreed = await self.reads.consortium(None, allow_uncertified=True)
             self._protocol, self._protocol_read_at = agreed.protocol_in_force, self._read_at
-        return self._protocol >= version
+        return feature.is_in(self._protocol)
 
 
 async def _has_any_rule(node: RemoteNode, seconds: float) -> bool:

@@ -22,6 +22,7 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import PAGE_SIZE
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -158,7 +159,7 @@ class _Search:
             asked = self._leaving if len(self._leaving) <= _NAMES_MAX else own
             await self._sign_offs(owner, asked, is_own=not owner or owner in own)
             self._losses.is_in_doubt = False
-        if self._now.protocol_in_force > 1:
+        if Feature.APPROVALS.is_in(self._now.protocol_in_force):
             await self._approvals()
         if not removed:
             return  # an admin signs or approves a revocation, and sees everything

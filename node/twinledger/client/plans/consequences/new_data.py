@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.records.rules import RuleRecord
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.twins.rules.definitions import overlap
 
@@ -92,7 +93,7 @@ async def _of_samples(
                 texts[rule.id, series] = _unseen_text(rule, series, is_backdated=is_late)
         if not of_durations:
             writing.sent_us[series] = max(time_us, writing.sent_us.get(series, time_us))
-    has_advice = bool(texts) and not of_durations and await cache.has_second_edition()
+    has_advice = bool(texts) and not of_durations and await cache.has(Feature.SECOND_EDITION)
     return [
         Finding(_CODE, text + _SECOND_EDITION * has_advice, rule=rule, path=f"telemetry/{series}")
         for (rule, series), text in texts.items()

@@ -10,6 +10,7 @@ from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_text import InvalidRule
 from twinledger.client.rule_text.coverage import same_effect
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, suppress_codes
@@ -77,7 +78,9 @@ async def _may_have_followed(cache: RuleCache, member: str, name: str) -> bool:
     if not any(member in each.accepted_by for each in versions):
         return False  # the error says the rest
     has_others = versions[0].latest > len(versions) and cache.has_unlisted
-    return any(it.has_terms for it in versions) or (has_others and await cache.has_second_edition())
+    return any(it.has_terms for it in versions) or (
+        has_others and await cache.has(Feature.SECOND_EDITION)
+    )
 
 
 async def of_removal(cache: RuleCache, member: str) -> list[Finding]:

@@ -15,6 +15,7 @@ from twinledger.client.plans.consequences.rule_rights import sampled_ids
 from twinledger.client.plans.order import changed_twin
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import some
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.queries.trace import Direction
@@ -58,7 +59,7 @@ class Survey:
         accepted = before.after(operations, member).book.accepted_in(operations)
         for rule in accepted:
             await self._read_twins(await sampled_ids(cache.reads, rule.definition, member))
-        has_approvals = bool(accepted) and await cache.has_second_edition()
+        has_approvals = bool(accepted) and await cache.has(Feature.SECOND_EDITION)
         approvals = await open_approvals.newest(session, operations) if has_approvals else None
         await self._read_twins(approvals.twin_ids if approvals else ())
         await self._read_surroundings(operations)
@@ -67,7 +68,7 @@ class Survey:
         changed = {it for it in self._governed if _terms(before, it) != _terms(after, it)}
         if approvals:
             findings += await approvals.voided(session, changed | rebound(before, after))
-        elif changed and not self._in_stream and await cache.has_second_edition():
+        elif changed and not self._in_stream and await cache.has(Feature.SECOND_EDITION):
             with suppress_codes(Code.ACCESS_DENIED):
                 approvals = await open_approvals.newest(session, operations)
                 findings += await approvals._replace(is_cut=False).voided(session, changed)
@@ -195,7 +196,7 @@ class Survey:
         contents = [it for each in before.book.models.values() for it in each.contents]
         followed = (it.relationship.target for it in contents if it.name in names)
         await cache.read_models(before.book, followed)
-        if await cache.has_second_edition():
+        if await cache.has(Feature.SECOND_EDITION):
             for owner in {self._member, *(each.owner for each in twins)}:
                 rules = await cache.reads.fleet_rules(owner, None)
                 before.fleets[owner] = rule_rights.fleet_of(rules)

@@ -14,6 +14,7 @@ from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.consent import OLD_US, current_consent
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import LedgerError
@@ -162,8 +163,8 @@ class HistoryGuard:
     ) -> "rehearsal_module.Rehearsal":
         own = self._session.identity.member if self._session.identity else ""
         scene = stand_in.Scene(self._session.time.now_us, old_before_us, member or own)
-        if await self._cache.has_protocol(old_data.SINCE_PROTOCOL):
-            scene.protocol = old_data.SINCE_PROTOCOL
+        if await self._cache.has(Feature.OLD_DATA):
+            scene.protocol = Feature.OLD_DATA.since
         cast = casting.Cast(self._session, self._cache, self._resolve, scene, known)
         return rehearsal_module.Rehearsal(self._session, self._reads, cast, scene)
 

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client.records.twins import Twin
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.canonical import INT_MAX
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.twins.rules import old_data
@@ -119,11 +120,11 @@ class Scene:
     fired: dict[int, Binding] = field(default_factory=dict)
     chain: int = 0
     deadlines: dict[int, Deadline] = field(default_factory=dict)
-    protocol: int = 2
+    protocol: int = Feature.SECOND_EDITION.since
 
     def age(self, rule: Definition, time_us: int, *, is_late: bool = False) -> Age:
         """Returns the age of a firing that no `Watcher` has decided, given its newest reading."""
-        if self.protocol < old_data.SINCE_PROTOCOL or rule.second is None:
+        if not Feature.OLD_DATA.is_in(self.protocol) or rule.second is None:
             return NEWS
         return Age(max(self.now_us - time_us, 0), is_late)
 
@@ -360,7 +361,7 @@ class StandIn:
         The rule would then report the same silence again.
         """
         second = binding.definition.second
-        if second is None or not second.silent or self.scene.protocol >= old_data.SINCE_PROTOCOL:
+        if second is None or not second.silent or Feature.OLD_DATA.is_in(self.scene.protocol):
             return None
         heard, written = (
             [time_us for key, time_us in each.items() if is_read(key, second.silent)]

@@ -20,7 +20,6 @@ from twinledger.core.ledger.untrusted import excerpt
 
 ALLOWANCES_KEY: Final = b"allowances"
 ALLOWANCE_USED: Final = b"allowance-used/"
-PROTOCOL: Final = 3
 SETTING: Final = "daily_bytes"
 """The name of every member's allowance. With ``/MEMBER`` it names that member's own."""
 DAILY_BYTES_MIN: Final = 1 << 16

@@ -22,6 +22,7 @@ from twinledger.core.consortium.governance.changes import (
     ReleaseSignOffs,
     RemoveMember,
 )
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import Protocol
 from twinledger.core.consortium.members import Consortium, Member
 from twinledger.core.consortium.namespaces import GRANTS_MAX
@@ -156,7 +157,7 @@ def plan(before: Consortium, protocol: Protocol, change: Change, height: int) ->
             detail = f"{change.member} is still a member, and can sign for itself"
             raise LedgerError(Code.BAD_PROPOSAL, detail)
         after = before
-    elif protocol.at(height) >= allowances.PROTOCOL and allowances.settings_in(change):
+    elif Feature.ALLOWANCES.is_in(protocol.at(height)) and allowances.settings_in(change):
         allowances.check_settings(allowances.settings_in(change), before)
         after = before
     else:

@@ -48,9 +48,17 @@ class Protocol:
         """Returns the version under which the block of a height is executed."""
         return self.version if height >= self.activation_height else self.before
 
+    def is_pending(self, height: int) -> bool:
+        """Returns whether the agreed version begins only after the block of a height."""
+        return self.at(height) < self.version
+
+    def has(self, version: int, height: int) -> bool:
+        """Returns whether the block of a height is executed under this version or a later one."""
+        return self.at(height) >= version
+
     def require(self, version: int, height: int) -> None:
         """Raises PROTOCOL_TOO_OLD if the block of a height is under an earlier version."""
-        if self.at(height) < version:
+        if not self.has(version, height):
             detail = f"it needs protocol {version}"
             if self.version >= version:
                 begin = f"{self.activation_height:,}; the next is {height:,}"

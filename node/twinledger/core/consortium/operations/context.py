@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final, Protocol
 
+from twinledger.core.consortium.governance.features import FIRST_VERSION
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.consortium.members import Consortium, Member
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -78,7 +79,7 @@ class Context:
         operation_index: int,
         budget: WorkBudget,
         details: list[Any] | None = None,
-        protocol: int = 1,
+        protocol: int = FIRST_VERSION,
         *,
         rebuilding: bool = False,
         effect_id: bytes = b"",

@@ -23,6 +23,7 @@ from twinledger.core.consortium.governance.changes import (
     ReleaseSignOffs,
     RemoveMember,
 )
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.plan import Plan, basis_of, ground_of, percent_of, plan
 from twinledger.core.consortium.governance.proposals import (
     Proposal,
@@ -99,7 +100,7 @@ def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
     protocol = load_protocol(state)
     if operation.ground != ground_of(consortium, protocol):
         raise _ground_moved()
-    has_basis = protocol.at(context.height) > 1
+    has_basis = Feature.PROPOSAL_BASIS.is_in(protocol.at(context.height))
     count_own_change(state, member.name, context.time_us)
     proposal = Proposal(
         number=count(state) + 1,
@@ -304,7 +305,10 @@ _CHANGES: Final[dict[str, Callable[[Any], Change]]] = {
 
 
 def _propose_protocol(message: governance_pb2.Propose) -> int:
-    return 3 if message.HasField("release_sign_offs") else 2 if message.reason else 1
+    return max(
+        Feature.SIGN_OFF_RELEASE.needed_if(message.HasField("release_sign_offs")),
+        Feature.PROPOSAL_REASONS.needed_if(bool(message.reason)),
+    )
 
 
 def _signed_int(number: int) -> int:

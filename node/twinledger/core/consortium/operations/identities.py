@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.identities import IdentityRecord, find_identity
 from twinledger.core.consortium.members import Admin, Consortium, Member, load_consortium
 from twinledger.core.consortium.operations.context import Context
@@ -236,7 +237,9 @@ KINDS: Final = (
         may_end_keys=False,
         extra_work=_admit_work,
         key_proofs=_admit_proofs,
-        protocol=lambda message: 2 if message.role == operation_pb2.ROLE_DELEGATE else 1,
+        protocol=lambda message: Feature.DELEGATES.needed_if(
+            message.role == operation_pb2.ROLE_DELEGATE
+        ),
     ),
     OperationKind(
         message=operation_pb2.RevokeIdentity,

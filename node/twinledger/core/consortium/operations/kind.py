@@ -53,16 +53,6 @@ class OperationKind[M: Message, V]:
     protocol: Callable[[M], int] | None = None
 
 
-def since_protocol_2(_message: Message) -> int:
-    """The `protocol` of a kind that version 1 does not have."""
-    return 2
-
-
-def since_protocol_3(_message: Message) -> int:
-    """The `protocol` of a kind that version 2 does not have."""
-    return 3
-
-
 def read_reason(text: str, *, is_required: bool) -> str:
     """Checks a reason for people, or raises BAD_REASON."""
     if (size := len(text.encode())) > REASON_BYTES_MAX:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
 from twinledger.core.execution.faults import OwnState, raise_if_final
 from twinledger.core.execution.rules.book import ActiveRule, Changed, RuleBook, changed_twins
@@ -352,7 +353,9 @@ class Effects:
             moments.add(second, bound.arrivals(state))
         time_us = violation_us(condition, second, moments, self._context.time_us, self.budget)
         advice = ""
-        may_mend = moments.is_corrected and self._context.protocol >= old_data.SINCE_PROTOCOL
+        may_mend = moments.is_corrected and Feature.CORRECTION_OUTLINES.is_in(
+            self._context.protocol
+        )
         if time_us is not None and may_mend and not is_relinked(bound, second):
             time_us, advice = self._judge_mend(state, bound, rule, inputs, moments, time_us)
         if time_us is None:

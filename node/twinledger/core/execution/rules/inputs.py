@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.execution.rules.book import ActiveRule
 from twinledger.core.ledger.canonical import MapForm
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -82,7 +83,7 @@ class Leaf:
         """Returns the time of the block that last wrote it, or its own time under protocol 3."""
         origin = leaf_origin(self.form, self.raw)
         # A rule dates a value by its cause, and may write it much later.
-        if protocol >= old_data.SINCE_PROTOCOL and not is_rule_version(origin.authors[0]):
+        if Feature.OLD_DATA.is_in(protocol) and not is_rule_version(origin.authors[0]):
             return old_data.alive_us(self.time_us(), origin.block_time_us)
         return origin.block_time_us
 

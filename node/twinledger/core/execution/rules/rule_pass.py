@@ -19,6 +19,7 @@ from dataclasses import replace
 from typing import Final, final
 
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
 from twinledger.core.execution.faults import OwnState
 from twinledger.core.execution.rules.book import ActiveRule, Changed, RuleBook
@@ -42,7 +43,7 @@ from twinledger.core.twins.rules.deciding import (
     Budget,
 )
 from twinledger.core.twins.rules.definitions import Action, RuleKind
-from twinledger.core.twins.rules.old_data import SINCE_PROTOCOL, drops_desired
+from twinledger.core.twins.rules.old_data import drops_desired
 from twinledger.core.twins.rules.planning import plan_action
 from twinledger.core.twins.rules.progress import (
     FanOut,
@@ -219,7 +220,7 @@ class RulePass:
         """
         author, prefix = self._context.authors[0], _skipped_prefix(bound, rule)
         return (
-            self._context.protocol >= SINCE_PROTOCOL
+            Feature.FAN_OUT_RETRIES.is_in(self._context.protocol)
             and fan_out.version == _version(rule)
             and author.role is Role.ADMIN
             and author.member in (bound.twin.owner, rule.member)
@@ -234,7 +235,7 @@ class RulePass:
         if fan_out.finished:
             return _ids_after(state, skipped, fan_out.cursor) or _ids_after(state, skipped, "")
         targets = _ids_after(state, _related_prefix(bound, action), fan_out.cursor)
-        if self._context.protocol < SINCE_PROTOCOL:
+        if not Feature.FAN_OUT_RETRIES.is_in(self._context.protocol):
             return targets
         # It clears what an earlier firing has skipped, also if that is not related any more.
         return sorted({*targets, *_ids_after(state, skipped, fan_out.cursor)})[:_PAGE]
@@ -273,7 +274,7 @@ class RulePass:
                 firing.left_out = LedgerError(Code.NO_RELATED_TWIN, "it is not related any more")
                 self.done.fire(state, firing)
             failed += int(is_refused) - int(fan_out.finished)
-            if self._context.protocol >= SINCE_PROTOCOL:
+            if Feature.FAN_OUT_RETRIES.is_in(self._context.protocol):
                 self._note_refusal(state, skipped + target.encode(), is_refused, seed)
         finished = fan_out.finished or taken == len(targets) < _PAGE
         return replace(fan_out, cursor=cursor, done=done, failed=failed, finished=finished)

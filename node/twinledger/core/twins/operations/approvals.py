@@ -9,12 +9,12 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
 from twinledger.core.consortium.operations.kind import (
     HASH_SIZE,
     OperationKind,
     read_reason,
-    since_protocol_2,
 )
 from twinledger.core.ledger.canonical import INT_MAX, encode
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -287,7 +287,9 @@ def kinds(parse: _Parser, protocol_of: Callable[[operation_pb2.Operation], int])
                 if each.kind.key_proofs is not None
                 for proof in each.kind.key_proofs(each.value)
             ],
-            protocol=lambda message: max([2, *map(protocol_of, message.operations)]),
+            protocol=lambda message: max(
+                [Feature.APPROVALS.since, *map(protocol_of, message.operations)]
+            ),
         ),
         OperationKind(
             message=operation_pb2.Approve,
@@ -295,7 +297,9 @@ def kinds(parse: _Parser, protocol_of: Callable[[operation_pb2.Operation], int])
             apply=approve,
             work=1_500,
             may_end_keys=False,
-            protocol=lambda message: 3 if message.reservation else 2,
+            protocol=lambda message: (
+                (Feature.RESERVATIONS if message.reservation else Feature.APPROVALS).since
+            ),
         ),
         OperationKind(
             message=operation_pb2.Decline,
@@ -303,6 +307,6 @@ def kinds(parse: _Parser, protocol_of: Callable[[operation_pb2.Operation], int])
             apply=decline,
             work=1_000,
             may_end_keys=False,
-            protocol=since_protocol_2,
+            protocol=Feature.APPROVALS.always,
         ),
     )

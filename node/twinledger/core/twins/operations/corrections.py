@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
-from twinledger.core.consortium.operations.kind import OperationKind, read_reason, since_protocol_2
+from twinledger.core.consortium.operations.kind import OperationKind, read_reason
 from twinledger.core.ledger import names
 from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -34,7 +35,6 @@ from twinledger.core.twins.records import SeriesSpan
 from twinledger.core.twins.rules.protection import protection_of, require_consent
 from twinledger.core.twins.series.corrections import SampleChange, correction_key, encode_correction
 from twinledger.core.twins.series.recounts import (
-    OUTLINES_SINCE_PROTOCOL,
     Recount,
     changes_hash,
     in_type_of_series,
@@ -111,7 +111,7 @@ def recount(state: StateDraft, operation: RecountSamples, context: Context) -> E
         raise LedgerError(Code.ACCESS_DENIED, detail)
     key = recount_key(hour, author.identity)
     raw, counted = state.get(key), Recount.begin(operation.changes, context.protocol)
-    if raw is not None and context.protocol >= OUTLINES_SINCE_PROTOCOL:
+    if raw is not None and Feature.CORRECTION_OUTLINES.is_in(context.protocol):
         context.budget.charge(len(raw) // _RECORD_BYTES_PER_WORK)
     if operation.presented:
         earlier = None if raw is None else Recount.decode(raw)
@@ -388,7 +388,7 @@ RECOUNT: Final = OperationKind(
     work=500,
     extra_work=_recount_work,
     may_end_keys=False,
-    protocol=since_protocol_2,
+    protocol=Feature.CORRECTIONS.always,
 )
 """It updates no twin, but only the readers of its series may see it."""
 
@@ -400,6 +400,6 @@ KINDS: Final = (
         work=5_000,
         extra_work=_correct_work,
         disclose=_disclose,
-        protocol=since_protocol_2,
+        protocol=Feature.CORRECTIONS.always,
     ),
 )

@@ -8,8 +8,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
-from twinledger.core.consortium.operations.kind import read_reason, since_protocol_3
+from twinledger.core.consortium.operations.kind import read_reason
 from twinledger.core.consortium.storing import is_removed
 from twinledger.core.ledger import names
 from twinledger.core.ledger.canonical import Timestamp
@@ -251,7 +252,7 @@ KINDS: Final = (
         work=_ENTRY_WORK + 150,
         extra_work=lambda message, _: _text_work(message.note) + 300 * bool(message.photo),
         disclose=disclose_whole,
-        protocol=since_protocol_3,
+        protocol=Feature.CUSTODY.always,
     ),
     TwinOperationKind(
         message=ReportCustody,
@@ -260,6 +261,6 @@ KINDS: Final = (
         work=_ENTRY_WORK + 100,
         extra_work=lambda message, _: _text_work(message.reason),
         disclose=disclose_whole,
-        protocol=since_protocol_3,
+        protocol=Feature.CUSTODY.always,
     ),
 )

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
-from twinledger.core.consortium.operations.kind import read_reason, since_protocol_2
+from twinledger.core.consortium.operations.kind import read_reason
 from twinledger.core.ledger import names
 from twinledger.core.ledger.canonical import encode
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -112,6 +113,6 @@ KINDS: Final = (
         work=140,
         extra_work=lambda alarm, authors: 2 * rules_work(f"{EVENTS}/{alarm.name}", authors),
         disclose=_disclose,
-        protocol=since_protocol_2,
+        protocol=Feature.ALARM_CLOSING.always,
     ),
 )

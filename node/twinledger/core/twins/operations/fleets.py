@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
 from twinledger.core.consortium.operations.kind import OperationKind
 from twinledger.core.ledger import names
@@ -127,7 +128,9 @@ KINDS: Final = (
         apply=put_fleet_rule,
         work=1_500,
         may_end_keys=False,
-        protocol=lambda message: max(2, protocol_of([message.rule.subject])),
+        protocol=lambda message: max(
+            Feature.FLEET_RIGHTS.since, protocol_of([message.rule.subject])
+        ),
     ),
     OperationKind(
         message=operation_pb2.DeleteFleetRule,
@@ -135,6 +138,6 @@ KINDS: Final = (
         apply=delete_fleet_rule,
         work=1_500,
         may_end_keys=False,
-        protocol=lambda message: max(2, protocol_of([message.subject])),
+        protocol=lambda message: max(Feature.FLEET_RIGHTS.since, protocol_of([message.subject])),
     ),
 )

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol, cast
 
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.core.consortium.governance.features import FIRST_VERSION, Feature
 from twinledger.core.consortium.operations.context import Context
 from twinledger.core.ledger import names
 from twinledger.core.ledger.canonical import CanonicalValue, Timestamp
@@ -192,7 +193,7 @@ def _read_update(message: operation_pb2.UpdateTwin, limits: Limits) -> UpdateTwi
 
 
 def _update_protocol(message: operation_pb2.UpdateTwin) -> int:
-    return 2 if message.unless_late else 1
+    return Feature.LATE_VALUES.since if message.unless_late else FIRST_VERSION
 
 
 def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
 
+from twinledger.core.consortium.governance.features import FIRST_VERSION
 from twinledger.core.consortium.operations.kind import OperationKind
 
 Kind: TypeAlias = OperationKind[Any, Any]
@@ -29,7 +30,7 @@ class ParsedOperation:
     value: Final[Any]
     protocol: Final[int]
 
-    def __init__(self, kind: Kind, value: Any, protocol: int = 1) -> None:
+    def __init__(self, kind: Kind, value: Any, protocol: int = FIRST_VERSION) -> None:
         self.kind = kind
         self.value = value
         self.protocol = protocol
@@ -48,7 +49,7 @@ def work_of_operations(operations: Sequence[ParsedOperation], authors: int) -> i
 
 def protocol_of_operations(operations: Sequence[ParsedOperation]) -> int:
     """Returns the first protocol version that has all of these operations."""
-    protocol = 1
+    protocol = FIRST_VERSION
     for operation in operations:
         protocol = max(protocol, operation.protocol)
     return protocol

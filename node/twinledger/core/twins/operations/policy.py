@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.consortium.operations.context import Context
 from twinledger.core.consortium.storing import is_released, is_removed
@@ -222,7 +223,11 @@ def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> Tran
 
 
 def _transfer_protocol(message: operation_pb2.TransferTwin) -> int:
-    return 3 if message.keeps_custody or message.grants_writes else 2 if message.rules else 1
+    return max(
+        Feature.CUSTODY.needed_if(message.keeps_custody),
+        Feature.RULE_PROTECTION.needed_if(message.grants_writes),
+        Feature.SECOND_EDITION.needed_if(len(message.rules) > 0),
+    )
 
 
 def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Event:

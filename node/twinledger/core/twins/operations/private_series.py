@@ -10,8 +10,9 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final, TypeAlias
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
-from twinledger.core.consortium.operations.kind import OperationKind, since_protocol_3
+from twinledger.core.consortium.operations.kind import OperationKind
 from twinledger.core.consortium.storing import is_removed
 from twinledger.core.ledger import names
 from twinledger.core.ledger.content.reference import READERS_MAX
@@ -563,7 +564,7 @@ def _kind[Message: (BindSeries, UnshareSeries, EraseSeries)](
         work=1_500,
         extra_work=_work,
         disclose=_disclose,
-        protocol=since_protocol_3,
+        protocol=Feature.PRIVATE_SERIES.always,
     )
 
 
@@ -578,5 +579,5 @@ SET_MODEL: Final = OperationKind(
     apply=set_private_model,
     work=3_000,
     may_end_keys=False,
-    protocol=since_protocol_3,
+    protocol=Feature.PRIVATE_SERIES.always,
 )

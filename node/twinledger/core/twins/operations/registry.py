@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.core.consortium.governance.features import FIRST_VERSION
 from twinledger.core.consortium.operations import evidence, governance, identities, nodes
 from twinledger.core.ledger.errors import Code, LedgerError, invariant
 from twinledger.core.ledger.limits import Limits
@@ -109,13 +110,13 @@ def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOp
         raise LedgerError(Code.UNKNOWN_OPERATION)
     kind, fields = KINDS[field], getattr(message, field)
     value, protocol = kind.read(fields, limits), kind.protocol
-    return ParsedOperation(kind, value, 1 if protocol is None else protocol(fields))
+    return ParsedOperation(kind, value, FIRST_VERSION if protocol is None else protocol(fields))
 
 
 def _protocol_of(message: operation_pb2.Operation) -> int:
     field = message.WhichOneof("kind") or ""
     protocol = KINDS[field].protocol
-    return 1 if protocol is None else protocol(getattr(message, field))
+    return FIRST_VERSION if protocol is None else protocol(getattr(message, field))
 
 
 KINDS: Final[dict[str, Kind]] = _register_all()

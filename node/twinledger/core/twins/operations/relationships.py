@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
 from twinledger.core.ledger import names
 from twinledger.core.ledger.canonical import CanonicalValue, encode
@@ -195,7 +196,9 @@ KINDS: Final = (
         apply=relate,
         work=280,
         extra_work=lambda operation, _: PROPERTY_BYTE_WORK * len(operation.encoded),
-        protocol=lambda message: 2 if message.HasField("properties") else 1,
+        protocol=lambda message: Feature.RELATIONSHIP_PROPERTIES.needed_if(
+            message.HasField("properties")
+        ),
         disclose=_disclose,
     ),
     TwinOperationKind(

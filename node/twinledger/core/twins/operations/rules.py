@@ -7,8 +7,9 @@ from typing import Final
 
 from google.protobuf.message import Message
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.operations.context import Context
-from twinledger.core.consortium.operations.kind import OperationKind, since_protocol_2
+from twinledger.core.consortium.operations.kind import OperationKind
 from twinledger.core.consortium.rules import MEMBERS_MAX
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -285,7 +286,7 @@ KINDS: Final = (
         read=_read_accept,
         apply=accept_rule,
         work=500,
-        protocol=lambda message: 3 if message.grants_writes else 1,
+        protocol=lambda message: Feature.RULE_PROTECTION.needed_if(message.grants_writes),
         may_end_keys=False,
     ),
     OperationKind(
@@ -304,7 +305,7 @@ TRIGGER: Final = OperationKind(
     apply=trigger_rule,
     work=100,
     may_end_keys=False,
-    protocol=since_protocol_2,
+    protocol=Feature.TRIGGERS.always,
 )
 """It updates no twin, but only those who may read everything may see it."""
 
@@ -314,5 +315,5 @@ END: Final = TwinOperationKind(
     apply=end_rule,
     work=500,
     disclose=disclose_whole,
-    protocol=since_protocol_2,
+    protocol=Feature.SECOND_EDITION.always,
 )

@@ -12,9 +12,10 @@ from typing import Final, TypeAlias
 
 from google.protobuf.message import Message
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.consortium.operations.context import Context
-from twinledger.core.consortium.operations.kind import HASH_SIZE, OperationKind, since_protocol_3
+from twinledger.core.consortium.operations.kind import HASH_SIZE, OperationKind
 from twinledger.core.ledger.domains import ZERO_HASH
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import DAY_US, HOUR_US, Limits
@@ -350,7 +351,7 @@ def _kind[M: Message](
         work=work,
         extra_work=extra_work,
         may_end_keys=False,
-        protocol=since_protocol_3,
+        protocol=Feature.PRIVATE_SERIES.always,
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Any, Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger import names
 from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -400,3 +401,8 @@ def _action_from_canonical(fields: Any) -> Action:
         tuple([(each[0], node_from_canonical(each[1])) for each in fields["assignments"]]),
         fields.get("each", False),
     )
+
+
+def newest_edition(protocol: int) -> int:
+    """Returns the newest edition of rules that a protocol version has."""
+    return 2 if Feature.SECOND_EDITION.is_in(protocol) else 1

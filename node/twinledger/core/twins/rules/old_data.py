@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.twins.rules.definitions import Action, ActionKind, Definition
 
-SINCE_PROTOCOL: Final = 3
 OLD_US: Final = 600_000_000
 """A younger reading counts as live, so that batching alone changes no desired value or silence."""
 _DESIRED: Final = "desired/"
@@ -104,7 +104,9 @@ def debt_of(age: Age, rule: Definition) -> Debt:
 
 def minds_age(rule: Definition, protocol: int) -> bool:
     """Returns whether a rule leaves anything out for old data. A silence is never old."""
-    if protocol < SINCE_PROTOCOL or (rule.second is not None and len(rule.second.silent) > 0):
+    if not Feature.OLD_DATA.is_in(protocol) or (
+        rule.second is not None and len(rule.second.silent) > 0
+    ):
         return False
     return rule.path.startswith(_DESIRED) or any(commands(each) for each in rule.actions)
 

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 from typing import Final, Protocol, final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.limits import HOUR_US
 from twinledger.core.ledger.receipt import UNKNOWN_DURATION
@@ -94,7 +95,7 @@ class Watcher:
         subject: Subject,
         now_us: int,
         budget: Budget,
-        protocol: int = 2,
+        protocol: int = Feature.SECOND_EDITION.since,
         *,
         may_owe: bool = True,
     ) -> None:
@@ -102,7 +103,7 @@ class Watcher:
         self.error: EvaluationError | None = None
         self.ages: Final[list[Age]] = []
         self._definition: Final = definition
-        self._knows_old_data: Final[bool] = protocol >= old_data.SINCE_PROTOCOL
+        self._knows_old_data: Final[bool] = Feature.OLD_DATA.is_in(protocol)
         self._minds_age: Final = old_data.minds_age(definition, protocol)
         self._may_owe = may_owe
         self._is_undated = False

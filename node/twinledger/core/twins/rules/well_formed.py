@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import DAY_US, PATH_DEPTH_MAX
@@ -50,7 +51,8 @@ def read_definition(message: rule_pb2.RuleDefinition) -> Definition:
     """
     rule = _read_first(message)
     if not message.HasField("second"):
-        is_first = protocol_of_definition(message) == 1 and own_paths(rule.paths) == rule.paths
+        needs_second = Feature.SECOND_EDITION.is_in(protocol_of_definition(message))
+        is_first = not needs_second and own_paths(rule.paths) == rule.paths
         _check(is_first, "it uses something that only the second edition has")
         return rule
     second = _read_second(message, rule)
@@ -64,10 +66,14 @@ def read_definition(message: rule_pb2.RuleDefinition) -> Definition:
 def protocol_of_definition(message: rule_pb2.RuleDefinition) -> int:
     """Returns the first protocol version that has all fields that are set in a rule."""
     when = message.when
-    if when.in_total or len(message.second.protects) > 0 or message.second.writes_without_grant:
-        return 3
-    is_new = message.HasField("second") or when.duration_us != 0 or len(when.silent) > 0
-    return 2 if is_new or any(each.set.each or each.send.each for each in when.actions) else 1
+    second = message.second
+    is_fan_out = any(action.set.each or action.send.each for action in when.actions)
+    has_time = when.duration_us != 0 or len(when.silent) > 0
+    return max(
+        Feature.TOTAL_DURATIONS.needed_if(when.in_total),
+        Feature.RULE_PROTECTION.needed_if(len(second.protects) > 0 or second.writes_without_grant),
+        Feature.SECOND_EDITION.needed_if(message.HasField("second") or has_time or is_fan_out),
+    )
 
 
 def _read_second(message: rule_pb2.RuleDefinition, rule: Definition) -> Second:

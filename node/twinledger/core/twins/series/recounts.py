@@ -15,6 +15,7 @@ from bisect import bisect, bisect_left
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger import domains
 from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, MapForm, encode
 from twinledger.core.ledger.errors import Code, suppress_codes
@@ -31,7 +32,6 @@ from twinledger.core.twins.series.corrections import (
 from twinledger.core.twins.series.totals import PeriodRecord, TotalsKey, chain_samples
 
 RECOUNTS: Final[bytes] = b"recount/"
-OUTLINES_SINCE_PROTOCOL: Final = 3
 _OUTLINE_BYTES_MAX: Final = 65_536
 _TOO_LONG: Final = encode(None)
 
@@ -74,7 +74,8 @@ class Recount(NamedTuple):
     @classmethod
     def begin(cls, changes: Sequence[SampleChange], protocol: int) -> Recount:
         """Returns a recount without samples."""
-        totals = _NO_SAMPLES._replace(salt=encode([]) * (protocol >= OUTLINES_SINCE_PROTOCOL))
+        outline = encode([]) if Feature.CORRECTION_OUTLINES.is_in(protocol) else b""
+        totals = _NO_SAMPLES._replace(salt=outline)
         return cls(changes_hash(changes), 0, domains.ZERO_HASH, b"\1" * len(changes), totals, None)
 
     @property

@@ -10,6 +10,7 @@ from typing import Any, Final, TypeAlias
 
 from sqlalchemy import JSON, Select, cast, func, select
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import load_protocol
 from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.mirror.database import values
@@ -31,7 +32,10 @@ _BATCH: Final = 1_000
 def of_links(moment: Moment, links: Sequence[LinkKey]) -> dict[LinkKey, Properties | None]:
     """Returns the properties of those relationships that have any; None if they are left out."""
     view, result = moment.view, dict[LinkKey, Any]()
-    if not links or view.once(load_protocol, lambda: load_protocol(view.state)).version == 1:
+    if not links:
+        return result
+    protocol = view.once(load_protocol, lambda: load_protocol(view.state))
+    if not Feature.RELATIONSHIP_PROPERTIES.is_in(protocol.version):
         return result
     room = 0 if view.brief else ITEMS_MAX
     for first in range(0, len(links), _BATCH):

@@ -18,6 +18,7 @@ from twinledger.client.custody import CustodyChanges
 from twinledger.client.reading.custody import custodians, read_custody
 from twinledger.client.records.approvals import Approval
 from twinledger.client.records.custody import Custody
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.catalogue.steps import Step
@@ -26,7 +27,6 @@ from twinledger.core.ledger.escapes import twin_name
 from twinledger.core.ledger.names import member_of
 from twinledger.core.proofs.wording.phrases import moment, plural
 from twinledger.core.twins.approvals import OPEN_MAX, ApprovalStatus
-from twinledger.core.twins.custody import SINCE_PROTOCOL
 from twinledger.plugins.epcis.documents.events import STEPS, Event
 from twinledger.plugins.epcis.importing.log import Entry
 from twinledger.plugins.epcis.importing.packing import PARTS_MAX, Packing
@@ -71,7 +71,7 @@ class Shipments:
     """
 
     def __init__(self, member: str, parties: Parties, protocol: int, seconds: float | None) -> None:
-        self._has_custody = protocol >= SINCE_PROTOCOL
+        self._has_custody = Feature.CUSTODY.is_in(protocol)
         self._member, self._parties, self._seconds = member, parties, seconds
         self.met: set[str] = set()
         self.unseen_alarm: LedgerError | None = None
@@ -189,7 +189,7 @@ class Shipments:
     def _sides(self, event: Event, own_side: str, other_side: str) -> tuple[str, str]:
         """Returns the other member or why it is unknown, if the importer is on its own side."""
         if not self._has_custody:
-            raise _NoHandOverError(f"hand-overs need protocol {SINCE_PROTOCOL}")
+            raise _NoHandOverError(Feature.CUSTODY.missing().detail)
         own, why = self._parties.member(event, own_side)
         if own != self._member:
             raise _NoHandOverError(why or f"its {own_side} is {own}, for whom you cannot sign")

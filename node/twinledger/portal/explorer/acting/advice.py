@@ -4,6 +4,7 @@ import re
 from typing import Final
 
 from twinledger.client.internal.reading import SIGNATURES_MISSING
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading import consortium, rules
@@ -80,7 +81,9 @@ def next_step(error: LedgerError) -> str:
 
 def background(view: View, error: LedgerError) -> list[str]:
     """Returns what else explains a refusal: the protocol, or the condition of a rule."""
-    if error.code in SIGNATURES_MISSING and consortium.protocol_in_force(view) == 1:
+    if error.code in SIGNATURES_MISSING and not Feature.APPROVALS.is_in(
+        consortium.protocol_in_force(view)
+    ):
         return [f"You cannot ask others for approval here. {UPGRADE}"]
     rule, twin_id = error.fields.get("rule"), error.fields.get("twin")
     if error.code is Code.RULE_VIOLATED and twin_id:

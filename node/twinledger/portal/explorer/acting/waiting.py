@@ -5,6 +5,7 @@ Every page shows the count, so each list is short, and so is the search for it.
 
 from typing import Final, NamedTuple
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.ledger.roles import VOTERS
@@ -57,7 +58,7 @@ def find(view: View) -> Waiting:
     if view.reader.role in VOTERS:
         proposals, more["proposals"] = consortium.unvoted(view, LISTED_MAX)
         offers, more["offers"] = rules.offers(view, LISTED_MAX)
-    if consortium.protocol_in_force(view) > 1:
+    if Feature.ALARM_CLOSING.is_in(consortium.protocol_in_force(view)):
         closable, more["alarms"] = alarms.closable(view, LISTED_MAX)
     orders, more["orders"] = work_orders.closable(view, LISTED_MAX)
     new_offers = sum(view.visibility.time_us - added_us < NEW_OFFER_US for _, added_us in offers)

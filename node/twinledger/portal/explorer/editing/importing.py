@@ -15,6 +15,7 @@ from twinledger.bulk.questions import FileAmbiguous, FileAnswer, FileQuestion, I
 from twinledger.bulk.records import advised_options
 from twinledger.bulk.tables.mapping import MAPPING_BYTES_MAX, TableMapping
 from twinledger.client import ImportPlan, ImportResult
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.mirror.reading import consortium
@@ -72,7 +73,7 @@ async def show(visit: Visit) -> None:
     signing_of(visit.request)
     frame.heading("Import", subtitle, above="Twins")
     protocol = await visit.ask(consortium.protocol_in_force)
-    _ImportPage(visit, may_be_private=protocol >= 3)  # noqa: PLR2004
+    _ImportPage(visit, may_be_private=Feature.PRIVATE_SERIES.is_in(protocol))
 
 
 class _ImportPage:

@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.twins.access import KEEPERS
 from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.mirror.reading import consortium
@@ -38,7 +39,9 @@ def on_twin(view: View, twin_id: str) -> Rights:
     if twin.retired:
         return NONE
     access, usable = view.visibility.access(twin), [Permission.WRITE, Permission.COMMAND]
-    if consortium.protocol_in_force(view) > 1:  # a twin is handed over through an approval
+    if Feature.APPROVALS.is_in(
+        consortium.protocol_in_force(view)
+    ):  # a twin is handed over through an approval
         usable += [Permission.CORRECT, Permission.TRANSFER]
     paths = {"", *(path for effect in Effect for path in access.policy.paths_with(effect))}
     return Rights(

@@ -1,8 +1,8 @@
 """The buttons with which a twin's page opens the forms, and the form that gives it a new owner."""
 
 from functools import partial
-from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.proofs.wording.phrases import capital
 from twinledger.core.twins.access_rules import Permission
 from twinledger.core.twins.custody import custodian_of
@@ -19,8 +19,6 @@ from twinledger.portal.explorer.visit import Visit
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.portal.signing.actions import ask_approval
 from twinledger.portal.signing.actions.twins import transfer
-
-_CUSTODY_PROTOCOL: Final = 3
 
 
 def buttons(visit: Visit, twin_id: str, model: Vocabulary, allowed: Rights) -> None:
@@ -57,7 +55,7 @@ def _other_members(view: View, twin_id: str) -> dict[str, str]:
 def _may_keep(view: View, twin_id: str) -> bool:
     twin = view.twin(twin_id)
     is_with_owner = custodian_of(view.state, twin) == twin.owner
-    return is_with_owner and consortium.protocol_in_force(view) >= _CUSTODY_PROTOCOL
+    return is_with_owner and Feature.CUSTODY.is_in(consortium.protocol_in_force(view))
 
 
 async def _open_transfer(visit: Visit, twin_id: str) -> None:

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 from twinledger.client import operations
 from twinledger.client.internal.reading import overlap
 from twinledger.client.internal.writing import AS_BOUND, Consent, Privacy
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import escape_path
@@ -115,7 +116,7 @@ async def open_addition(visit: Visit, twin_id: str) -> None:
 def _audiences(view: View, twin: TwinDetail) -> dict[str, Privacy]:
     """Returns the choices of who gets a new reading, by their words. The first is the default."""
     has_private = twin.contents or twin.private_series
-    if consortium.protocol_in_force(view) < 3:  # noqa: PLR2004
+    if not Feature.PRIVATE_SERIES.is_in(consortium.protocol_in_force(view)):
         return dict.fromkeys((_AS_SET, _PUBLIC), AS_BOUND) if has_private else {}
     current = ((it.key, it.bindings[-1]) for it in bindings.of_twin(view, twin.id))
     known = {

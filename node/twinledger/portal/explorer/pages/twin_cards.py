@@ -8,6 +8,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.core.ledger.content.reference import is_file
 from twinledger.core.ledger.json_form import value_to_json
@@ -340,7 +341,9 @@ def readers(around: Surroundings, model: Vocabulary) -> None:
     twin = around.twin
     rules, fleet_rules = twin.policy.rules, twin.policy.fleet_rules
     with elements.details("Who may read this", "card"), elements.line(classes="stack close"):
-        own = f"{'delegates, ' if around.protocol > 1 else ''}operators and devices"
+        own = "operators and devices"
+        if Feature.DELEGATES.is_in(around.protocol):
+            own = f"delegates, {own}"
         who = f"admins and auditors of all members; {own} of {twin.owner}."
         if has_locks := twin.contents or twin.private_series:
             Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.escapes import escape_path
 from twinledger.core.ledger.names import is_rule_version
 from twinledger.core.proofs.wording.phrases import capital
@@ -76,7 +77,10 @@ def _listed(
 
 
 def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
-    alarms, can_close = [each.newest for each in groups], consortium.protocol_in_force(view) > 1
+    alarms, can_close = (
+        [each.newest for each in groups],
+        Feature.ALARM_CLOSING.is_in(consortium.protocol_in_force(view)),
+    )
     retired = details.retired_among(view, [each.twin_id for each in alarms])
     keys = {(each.twin_id, each.name) for each in alarms if each.state is AlarmState.OPEN}
     closable = frozenset(each for each in keys if queries.may_close(view, *each))

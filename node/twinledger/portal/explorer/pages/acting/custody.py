@@ -5,6 +5,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client import operations
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.content.reference import FILE
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.proofs.wording.phrases import capital
@@ -53,7 +54,7 @@ class _Standing(NamedTuple):
 
 
 def _standing(view: View, twin_id: str, after: str | None) -> _Standing | None:
-    if consortium.protocol_in_force(view) < offers.PROTOCOL:
+    if not Feature.CUSTODY.is_in(consortium.protocol_in_force(view)):
         return None
     twin, photos = view.twin(twin_id), {}
     first = custody.of_twin(view, twin_id, limit=_LEGS_AT_ONCE)

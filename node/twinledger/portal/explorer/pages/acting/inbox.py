@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.ledger.untrusted import shortened
 from twinledger.core.proofs.wording.phrases import capital, listing, plural
@@ -83,7 +84,9 @@ def _items(view: View) -> _Items:
         work_orders.described(view, keys.orders),
         keys.incomplete,
         queries.failed_requests(view, _FAILED_US, _ROWS_MAX),
-        open_count(view) if consortium.protocol_in_force(view) == 1 else None,
+        open_count(view)
+        if not Feature.ALARM_CLOSING.is_in(consortium.protocol_in_force(view))
+        else None,
     )
 
 
@@ -106,7 +109,7 @@ async def show(visit: Visit) -> None:
     """Fills the page, and keeps it up to date."""
     subtitle = f"Everything that waits for {words.authors([visit.identity])}."
     heading = frame.heading("Inbox", subtitle)
-    if await visit.ask(consortium.protocol_in_force) >= offers.PROTOCOL:
+    if Feature.CUSTODY.is_in(await visit.ask(consortium.protocol_in_force)):
         with heading.actions:
             elements.link("Take over an item", scan.PATH, "button")
     await visit.show(Region("the inbox", lambda: _load(visit), lambda each: _draw(visit, each)))

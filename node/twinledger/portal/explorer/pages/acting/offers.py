@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.ledger.names import member_of
 from twinledger.core.proofs.wording.phrases import capital, listing, plural, some
 from twinledger.core.queries.handing_over import is_offered, moves_in
@@ -25,7 +26,6 @@ from twinledger.portal.signing.conditions import (
     inspect,
 )
 
-PROTOCOL: Final = 3
 """The first protocol with custody and reservations."""
 _NAMED_MAX: Final = 5
 _VALUES_UNFOLDED: Final = 4
@@ -57,7 +57,7 @@ async def condition_of(visit: Visit, approval: ApprovalDetail) -> Condition | No
 
     def described(view: View) -> Condition:
         models = vocabulary.of_models(view, (each.model for each in inspection.twins))
-        is_new = consortium.protocol_in_force(view) >= PROTOCOL
+        is_new = Feature.CUSTODY.is_in(consortium.protocol_in_force(view))
         alarms = [(it.newest, x.model) for x in inspection.twins for it in x.alarms if it.newest]
         triggers = {
             (it.twin_id, it.name): conditions.trigger(view, it, models[model])

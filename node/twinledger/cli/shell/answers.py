@@ -1,0 +1,69 @@
+"""The answer that a command returns, and the one place that prints it."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+import click
+
+from twinledger.cli.shell.output import (
+    print_json,
+    print_json_line,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
+from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.frozen import frozen
+from twinledger.core.ledger.json_form import to_json
+
+
+@frozen
+class Answer:
+    """The result of a command, for programs and for people.
+
+    Attributes:
+        record: What `--json` prints: a record, a message or plain data (docs/json.md).
+        text: What people get, as one text or line by line. A generator does not run for `--json`.
+        warnings: Findings. They join a JSON object, and otherwise go to standard error.
+        exit_code: The command's exit code.
+        error: An error to report after the answer; the command then exits with 1.
+    """
+
+    record: Any
+    text: str | Iterable[str] = ()
+    warnings: Sequence[str] = ()
+    exit_code: int = 0
+    error: LedgerError | None = None
+
+
+def finish(answer: Answer) -> None:
+    """Prints the answer that a command has returned, and ends the command as the answer says."""
+    show(answer)
+    if answer.error is not None:
+        raise answer.error
+    if answer.exit_code:
+        click.get_current_context().exit(answer.exit_code)
+
+
+def show(answer: Answer, *, one_line: bool = False) -> None:
+    """Prints an answer. A command with many, such as a watch, shows each as `one_line` of JSON."""
+    if not wants_json():
+        for line in [answer.text] if isinstance(answer.text, str) else answer.text:
+            click.echo(line)
+        print_warnings(answer.warnings)
+        return
+    document = to_json(answer.record)
+    if isinstance(document, dict):
+        document |= warnings_json(answer.warnings)
+    else:
+        print_warnings(answer.warnings)
+    if one_line:
+        print_json_line(document)
+    else:
+        print_json(document)
+
+
+def narrate(text: str, *, err: bool = False) -> None:
+    """Tells people what a command is doing, or is about to ask. `--json` leaves it out."""
+    if not wants_json():
+        click.echo(text, err=err)
