@@ -6,7 +6,6 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
@@ -233,13 +232,13 @@ def _agreeing(
 ) -> tuple[SampleFile, tuple[int, int, int]]:
     """Returns the reading that agrees and what `_compare` says, or raises for the usual reading.
 
-    Whether True was recorded as a text depends on the series and on the client's release.
+    Whether True was recorded as a text depends on the series.
     """
     try:
         samples = source.usual()
         return samples, _compare(proven, samples, drops_repeats=drops_repeats)
     except LedgerError as error:
-        for samples in chain(source.readings(), source.earlier_readings()):
+        for samples in source.readings():
             with suppress_codes(Code.SAMPLES_DIFFER, error.code):
                 return samples, _compare(proven, samples, drops_repeats=drops_repeats)
         for samples in source.readings():

@@ -8,15 +8,13 @@ import csv
 import io
 import re
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from itertools import chain, product
 from pathlib import Path
 from typing import Final
 
-from twinledger.bulk.questions import questions_of
 from twinledger.bulk.records import (
     PRIVATE_COLUMNS,
     Gaps,
@@ -35,32 +33,25 @@ from twinledger.bulk.tables.reading import open_table
 from twinledger.bulk.tables.samples.reader import SampleReader
 from twinledger.bulk.tables.table import (
     WRONG_WIDTH,
-    Block,
     Table,
-    argument,
     first_block,
     folded,
     quoted,
 )
-from twinledger.bulk.tables.text.code_pages import WESTERN
 from twinledger.bulk.tables.text.delimited import NO_LINE_END
 from twinledger.bulk.tables.text.wrappers import unwrapped
 from twinledger.bulk.tables.times import reader as times
-from twinledger.bulk.tables.times.stated_zones import stated_zone
 from twinledger.bulk.temporary import TemporaryFolder, delete_abandoned
 from twinledger.cli.shell.series_questions import all_questions
 from twinledger.client import PropertyValue
 from twinledger.client.internal.writing import sample_of
 from twinledger.core.inputs.cells import (
     GAPS_AMONG_NUMBERS,
-    NAN_OF_WINDOWS,
     SHEET_ERROR,
     Kind,
-    Unwrapped,
     kind_of,
     written,
 )
-from twinledger.core.inputs.dates import looks_like_time
 from twinledger.core.inputs.headers import beyond_name, unit_in
 from twinledger.core.inputs.numbers import LOGGER, read_number
 from twinledger.core.inputs.numerals import numeral_of
@@ -78,9 +69,6 @@ _EARLIEST_BARE_US: Final = 10**14
 """A smaller bare number is a row's number or a compact date rather than a time before 1973."""
 _NEVER_MEANT: Final = re.compile(r'^=".*"$|^[\0\x1a]|[\0\x1a]$')
 """A formula or padding. Any other text of a plain file keeps all its characters."""
-_EARLIER_ZONE: Final = re.compile(r"(?i)((?<![a-z/])(utc|gmt) ?|[(\[])[+-][\d:]+[)\]]?$")
-"""The only zones in a header that earlier versions heeded."""
-_QUESTIONS_MAX: Final = 4
 _STANDARD_INPUT: Final = "standard input"
 _FILE_CODES: Final = (Code.FILE_AMBIGUOUS, Code.FILE_UNREADABLE, Code.FILE_TOO_LARGE)
 """Programs know these faults of a file of samples as BAD_REQUEST."""
@@ -178,75 +166,6 @@ class SampleSource:
         """Returns the valid readings, for a caller that can tell which one is right."""
         return [each for each in (self.plain, self._table) if isinstance(each, SampleFile)]
 
-    def earlier_readings(self) -> Iterator[SampleFile]:
-        """Yields what earlier versions may have recorded, so that their proofs stay of use.
-
-        They took cells and rows literally, and heeded neither titles nor other columns.
-        """
-        if isinstance(self._plain, SampleFile):
-            yield self._plain
-            return
-        with self._on_disk() as path:
-            for is_literal, has_one_time in product((False, True), repeat=2):
-                with suppress(LedgerError):
-                    yield self._earlier(path, is_literal=is_literal, has_one_time=has_one_time)
-        if isinstance(self._table, LedgerError) and not self.as_text:
-            for samples in replace(self, as_text=True).earlier_readings():
-                texts = {each.lower() for each in samples.texts}
-                if texts & NAN_OF_WINDOWS and texts <= GAPS_AMONG_NUMBERS:
-                    samples.notes[0] += ", marks such as 1.#QNAN are texts"
-                    yield samples
-
-    def _earlier(self, path: Path, *, is_literal: bool, has_one_time: bool) -> SampleFile:
-        mapping = self._options
-        for attempts_left in reversed(range(_QUESTIONS_MAX)):
-            mapping = replace(mapping, profile_zone="UTC")
-            try:
-                table = open_table(path, self.name, mapping)
-                table.titles = []
-                stating = [it for it in chain(table.header, *table.units) if stated_zone([it])]
-                if stating and not (mapping.zone or any(map(_EARLIER_ZONE.search, stating))):
-                    mapping = replace(mapping, zone="UTC")
-                if is_literal:
-                    table.blocks = partial(_literal, table.blocks)
-                    mapping = replace(mapping, totals="keep")
-                if has_one_time and not mapping.time:
-                    columns = SampleReader(
-                        table, mapping, None, self.series or "value"
-                    ).layout.times
-                    mapping = replace(mapping, time=_without_hours(table, columns))
-                samples = _samples_in(table, mapping, self.series, self.twin)
-                break
-            except LedgerError as error:
-                answered = _unasked(mapping, error)
-                if answered.given() == mapping.given() or not attempts_left:
-                    raise
-                mapping = answered
-        if not self._has_earlier_column(table, mapping):
-            raise LedgerError(Code.BAD_REQUEST, "no earlier version read this column")
-        how = ["NOT AS TODAY, but as by an earlier version: titles do not count"]
-        how += ["times are in UTC"] * (samples.zoneless or mapping.zone != self.mapping.zone)
-        how += ["cells are literal, and each row with a time counts"] * is_literal
-        how += [f"the column {argument(each)} is ignored" for each in mapping.ignore]
-        how += [f"the time is in {argument(each)}" for each in mapping.time]
-        samples.notes.insert(0, ", ".join(how))
-        return samples
-
-    def _has_earlier_column(self, table: Table, mapping: TableMapping) -> bool:
-        """Returns whether the added answers leave the values where earlier versions found them.
-
-        That was the chosen column, else that named like the series or "value", else the only one.
-        """
-        if mapping.column or mapping.value_column:
-            return True
-        layout = _reader(table, mapping, self.series).layout
-        taken = {*layout.times[:1], *map(table.find, (*self.mapping.ignore, *self.mapping.time))}
-        headers = ["" if i in taken else folded(it) for i, it in enumerate(table.header)]
-        for name in (folded(self.series) if layout.series is None else "", "value"):
-            if name and headers.count(name) == 1:
-                return [*layout.values] == [headers.index(name)]
-        return mapping.ignore == self.mapping.ignore
-
     @cached_property
     def plain(self) -> SampleFile | None:
         """The samples by the rules for plain files; None if it is none, or needs options."""
@@ -326,51 +245,11 @@ class SampleSource:
         return LedgerError(fault.code, error.detail) if error.code is Code.BAD_REQUEST else fault
 
 
-def _literal(blocks: Callable[[], Iterator[Block]]) -> Iterator[Block]:
-    for block in blocks():
-        width = len(block.columns)
-        rows = [*map(block.row, range(len(block.lines)))]
-        rows += (
-            (line, cells)
-            for (line, cells), _ in block.remarks
-            if len(cells) == width and any(map(looks_like_time, map(written, cells)))
-        )
-        rows = [(line, [*map(_literal_cell, cells)]) for line, cells in sorted(rows)]
-        yield Block.of(rows, width, block.misfits)
-
-
-def _literal_cell(cell: object) -> object:
-    return cell.literal if isinstance(cell, Unwrapped) else cell
-
-
 def _without_hours(table: Table, columns: list[int]) -> tuple[str, ...]:
     """Returns the columns of a time but for those of bare numbers, such as an hour."""
     cells = first_block(table).columns
     kept = (i for i in columns if not all(written(it).isdecimal() for it in cells[i][:1]))
     return tuple(map(table.reference, kept))
-
-
-def _unasked(mapping: TableMapping, error: LedgerError) -> TableMapping:
-    """Adds the answers that earlier versions took for granted."""
-    options = mapping.given()
-    for question in questions_of(error):
-        for answer in question.answers:
-            if [*answer.options] == ["group_by"]:  # a column of units
-                options = answer._replace(options={"ignore": answer.options["group_by"]}).added_to(
-                    options
-                )
-                break
-            is_one_time = [*answer.options] == ["time"] and not TableMapping.of(
-                answer.options
-            ).time[1:]
-            if (
-                is_one_time
-                or [*answer.options] == ["ignore"]
-                or answer.options == {"encoding": WESTERN}
-            ):
-                options = answer.added_to(options)
-                break
-    return TableMapping.of(options)
 
 
 def read_source(
