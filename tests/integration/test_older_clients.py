@@ -25,10 +25,10 @@ from twinledger.client import (
     operations,
     proofs,
 )
-from twinledger.client.connection.warning import redirected
 from twinledger.core.ledger.read_token import PROTOCOL_METADATA_KEY
 from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.server.services.before_protocol_3 import check_snapshot
+from twinledger.system.warning import redirected
 from twinledger.testing import TestLedger
 
 HOUR = (HOUR_US, HOUR_US + 3_600_000_000)

@@ -10,8 +10,8 @@ from tests.support.execution.new_kinds import HOUR_US, leaving_every_new_kind
 from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.joining import make_join
 from twinledger.client import connect_sync
-from twinledger.client.connection.warning import redirected
 from twinledger.devnet.process import NodeProcess
+from twinledger.system.warning import redirected
 
 
 @pytest.mark.full

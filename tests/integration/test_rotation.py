@@ -21,7 +21,6 @@ from tests.support.nodes.devnets import new_devnet, until_executed
 from tests.support.nodes.membership import of_operator
 from twinledger.client import Code, Identity, Ledger, Role, connect
 from twinledger.client import operations as op
-from twinledger.client.connection.warning import redirected
 from twinledger.client.operations import update_node
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.layout import Layout, NodeEntry, key_path
@@ -29,6 +28,7 @@ from twinledger.server.maintenance import key_rotation
 from twinledger.server.maintenance.key_rotation import rotate_signing
 from twinledger.system.credentials.key_files import passphrase_of_environment
 from twinledger.system.credentials.node_keys import LOG, WITNESS
+from twinledger.system.warning import redirected
 
 
 @pytest.fixture(scope="module")

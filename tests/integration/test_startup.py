@@ -4,13 +4,16 @@ docs/architecture/extending.md says how to keep a module out.
 """
 
 import asyncio
+import sys
 from importlib import import_module
 from importlib.util import find_spec
+from subprocess import PIPE, Popen
 from unittest.mock import Mock
 
 import pytest
 
 from tests.support.imports import loaded_by
+from twinledger.devnet.creation import create
 from twinledger.testing import TestLedger
 
 LIBRARIES = "cryptography rich lark pydantic networkx pandas psutil plyvel zipfile zoneinfo"
@@ -61,6 +64,29 @@ def test_a_write_loads_only_what_it_needs(profile):
 def test_the_sdk_loads_its_parts_only_when_they_are_used():
     loaded = loaded_by("from twinledger.client import connect")
     assert loaded & {*UNNEEDED, "twinledger.client.twins", "click"} == set()
+
+
+def test_a_running_node_loads_nothing_of_the_client_the_mirror_or_a_plug_in(tmp_path):
+    layout = create(tmp_path / "devnet", 1)
+    config = layout.node_folder(layout.nodes[0]) / "node.toml"
+    program = (
+        "import atexit, sys; atexit.register(lambda: print(*sys.modules));"
+        " from twinledger.cli.__main__ import main; main()"
+    )
+    command = [sys.executable, "-c", program, "node", "run", "--config", config]
+    with Popen(command, stdout=PIPE, stderr=PIPE, text=True) as node:
+        try:
+            came_up = any("the node is up" in line for line in node.stderr)
+        finally:
+            node.terminate()
+        output, log = node.communicate()
+
+    assert came_up
+    assert node.returncode == 0, log
+    loaded = output.split()
+    parts = {name.split(".")[1] for name in loaded if name.startswith("twinledger.")}
+    assert "server" in parts
+    assert parts.isdisjoint({"client", "bulk", "mirror", "plugins", "portal", "connectors"})
 
 
 @pytest.mark.parametrize(

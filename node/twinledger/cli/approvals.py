@@ -42,7 +42,6 @@ from twinledger.client import (
     RuleRecord,
     proofs,
 )
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.reading import SIGNATURES_MISSING
 from twinledger.client.internal.writing import (
     Seen,
@@ -60,6 +59,7 @@ from twinledger.core.proofs.wording.catalogue import describe
 from twinledger.core.proofs.wording.phrases import listing, without_escapes
 from twinledger.core.twins.approvals import Seat
 from twinledger.core.twins.rules.records import version_name
+from twinledger.system.warning import warn
 
 _HASH_BYTES: Final = 32
 _CELL_LENGTH_MAX: Final = 60

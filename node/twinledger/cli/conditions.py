@@ -12,13 +12,13 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.output import explains, print_sentence, print_table, time_text
 from twinledger.cli.shell.rendering import value_text
 from twinledger.client import Twin, TwinCondition
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import Seen, alarm_sentences, digest_of, limit_sentences
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.escapes import twin_name
 from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.untrusted import printable
+from twinledger.system.warning import warn
 
 if TYPE_CHECKING:
     from twinledger.mirror.alarms.answers import RaisedAlarm

@@ -35,7 +35,6 @@ from twinledger.client import AddedModels, InvalidDocuments, Ledger, operations,
 from twinledger.client.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.client.dtdl.problems import PROBLEMS_MAX, Problem
 from twinledger.client.dtdl.python_source import FIRST_LINE, python_source
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import (
     audience,
     making_private,
@@ -59,6 +58,7 @@ from twinledger.system.files.user_files import (
     replace_file,
     write_new_file,
 )
+from twinledger.system.warning import warn
 from twinledger.v1.model_pb2 import Model
 
 _READ_SECONDS = 30.0

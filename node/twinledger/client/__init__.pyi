@@ -27,7 +27,6 @@ from twinledger.client.connecting import connect as connect
 from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.connection.failures import RuleLacksRight as RuleLacksRight
-from twinledger.client.connection.warning import LedgerWarning as LedgerWarning
 from twinledger.client.correcting.corrector import Corrected as Corrected
 from twinledger.client.custody import HandOver as HandOver
 from twinledger.client.delivery.batcher import Batcher as Batcher
@@ -169,3 +168,4 @@ from twinledger.system.node_status import HeldSeries as HeldSeries
 from twinledger.system.node_status import NodeRole as NodeRole
 from twinledger.system.node_status import NodeStatus as NodeStatus
 from twinledger.system.node_status import PeerStatus as PeerStatus
+from twinledger.system.warning import LedgerWarning as LedgerWarning

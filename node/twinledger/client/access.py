@@ -4,7 +4,6 @@ from collections.abc import Iterable, Sequence
 
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.plans.consequences.terms import sale_warning
 from twinledger.client.plans.writer import Writer
@@ -22,6 +21,7 @@ from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, Seconds, Time
 from twinledger.system.arguments.names import KeyName, TwinName
 from twinledger.system.credentials.identity import Identity
+from twinledger.system.warning import warn
 
 
 @checked_methods

@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from twinledger.client import missed_alarms, operations
-from twinledger.client.connection.warning import warn
 from twinledger.client.missed_alarms import NO_CLOSING, Closing
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading import twin_requests
@@ -20,6 +19,7 @@ from twinledger.core.ledger.frozen import frozen
 from twinledger.core.proofs.wording.phrases import moment
 from twinledger.system.arguments.forms import Time
 from twinledger.system.credentials.identity import Identity
+from twinledger.system.warning import warn
 
 EXAMINED_MAX = 5_000
 """The updates that are read to count alarms."""

@@ -10,7 +10,6 @@ from twinledger.client import operations
 from twinledger.client.approvals.asker import Asker
 from twinledger.client.approvals.conditions import require_no_alarm
 from twinledger.client.approvals.reading import ApprovalReads
-from twinledger.client.connection.warning import warn
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener
 from twinledger.client.operations import Operation
@@ -38,6 +37,7 @@ from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, FiniteSeconds, Seconds, Time
 from twinledger.system.arguments.names import LinkName, TwinName
 from twinledger.system.credentials.identity import Identity
+from twinledger.system.warning import warn
 
 PARTS_MAX: Final = 500
 """The parts that are looked for. An approval holds fewer, unless the limits were raised."""

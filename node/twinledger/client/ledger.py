@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 from twinledger.bulk.exporting.result import Export, ExportProgress
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.content.opening import Opener, opened_proof
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan, plan_or_operations
@@ -54,6 +53,7 @@ from twinledger.system.arguments.names import TwinPrefix
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.credentials.profile import Profile
 from twinledger.system.node_status import NodeStatus
+from twinledger.system.warning import LedgerWarning, warn
 
 if TYPE_CHECKING:
     from twinledger.bulk.importing import imports as imports_module

@@ -11,7 +11,6 @@ from typing import Final, cast
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
-from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.fitting import fitted
 from twinledger.client.plans.meanings import is_reinterpreted, misread
@@ -33,6 +32,7 @@ from twinledger.core.twins.access_rules import RELATIONSHIPS
 from twinledger.core.twins.models import ValueType
 from twinledger.core.twins.operations.exposure import path_of
 from twinledger.core.twins.records import Action
+from twinledger.system.warning import warn
 from twinledger.v1 import operation_pb2
 
 _PRIVATE: Final = "it is private, and its unit or enum changes; rename it in the new model"

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from twinledger.client.connection.failures import Rejected
-from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation, register_model, set_private_model
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.model_records import completed, resolve, with_needed
@@ -39,6 +38,7 @@ from twinledger.core.twins.private.defaults import (
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Seconds
 from twinledger.system.files.user_files import hidden_model_files, read_model_files
+from twinledger.system.warning import warn
 from twinledger.v1 import consortium_service_pb2
 from twinledger.v1.model_pb2 import Model
 

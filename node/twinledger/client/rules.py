@@ -13,7 +13,6 @@ from twinledger.client import operations
 from twinledger.client.approvals.asker import require_feature
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import rule_checking
 from twinledger.client.plans.consequences.firings import REFUSED_TWINS, failures
@@ -46,6 +45,7 @@ from twinledger.system.arguments.forms import Seconds
 from twinledger.system.arguments.names import TwinName
 from twinledger.system.credentials.identity import Identity
 from twinledger.system.files.user_files import errors_naming
+from twinledger.system.warning import warn
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.rule_pb2 import RuleDefinition
 

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import Cursor
@@ -22,6 +21,7 @@ from twinledger.core.ledger.deferred import deferred
 from twinledger.core.twins.series.corrections import Correction
 from twinledger.core.twins.series.range_totals import Totals
 from twinledger.system.arguments.forms import Time
+from twinledger.system.warning import warn
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 if TYPE_CHECKING:

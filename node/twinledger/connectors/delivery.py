@@ -10,7 +10,6 @@ from contextlib import suppress
 from typing import Final
 
 from twinledger.client import Expired, Ledger, Rejected, SignedTransaction, WritePlan
-from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.writing import (
     Ending,
     Needs,
@@ -33,6 +32,7 @@ from twinledger.connectors.store import OnDisk, Pending, Store
 from twinledger.connectors.turns import by_subject
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.system.rpc import RETRYABLE
+from twinledger.system.warning import redirected
 
 _HELD: Final = "private readings"
 _HELD_SECONDS: Final = 0.5

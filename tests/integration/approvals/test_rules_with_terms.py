@@ -21,11 +21,11 @@ from twinledger.client import (
     connect_sync,
 )
 from twinledger.client import operations as ops
-from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.reading import twin_rules
 from twinledger.core.consortium.governance.changes import RemoveMember
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.devnet.layout import Layout
+from twinledger.system.warning import LedgerWarning
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 

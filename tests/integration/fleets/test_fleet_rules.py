@@ -21,8 +21,8 @@ from twinledger.client import (
     SyncLedger,
 )
 from twinledger.client.connection import read_tokens
-from twinledger.client.connection.warning import redirected
 from twinledger.core.ledger.catalogue.steps import Step
+from twinledger.system.warning import redirected
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 

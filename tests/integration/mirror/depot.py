@@ -16,7 +16,6 @@ import pytest
 
 from twinledger.client import Identity, Ledger, ModelHash, connect
 from twinledger.client import operations as op
-from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.rule_text import parse_rule
 from twinledger.client.sending import guards
 from twinledger.core.consortium.governance.changes import ChangeRules
@@ -26,6 +25,7 @@ from twinledger.core.twins.access_rules import Permission
 from twinledger.devnet.layout import Layout
 from twinledger.portal.web import logins
 from twinledger.portal.web.settings import LOGINS_FILE
+from twinledger.system.warning import LedgerWarning
 
 HOUR_US = 3_600_000_000
 PASSWORD = "correct horse battery"

@@ -22,7 +22,7 @@ from twinledger.core.ledger.limits import DAY_US
 
 pytestmark = [
     pytest.mark.full,
-    pytest.mark.filterwarnings("ignore::twinledger.client.connection.warning.LedgerWarning"),
+    pytest.mark.filterwarnings("ignore::twinledger.system.warning.LedgerWarning"),
 ]
 
 FIRST_US = 1_735_689_600_000_000

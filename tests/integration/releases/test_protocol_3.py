@@ -11,13 +11,13 @@ from tests.support.cli.user import until
 from tests.support.releases.programs import ROOT, Program, program
 from twinledger.client import Permission, Role, proofs
 from twinledger.client import operations as op
-from twinledger.client.connection.warning import redirected
 from twinledger.core.consortium.governance.changes import (
     ChangeProtocol,
     ChangeRules,
     ReleaseSignOffs,
     RemoveMember,
 )
+from twinledger.system.warning import redirected
 from twinledger.testing import TestLedger
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]

@@ -11,7 +11,7 @@ from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.previewing import interface
 from twinledger.client import Code, Permission, connect_sync
 from twinledger.client import operations as op
-from twinledger.client.connection.warning import redirected
+from twinledger.system.warning import redirected
 
 CELL_MAKER, PACK_MAKER, CAR_MAKER = "utility", "maintenance", "sensors"
 LOT, CELL, PACK = (f"dtmi:utility:{each};1" for each in ("Lot", "Cell", "Pack"))

@@ -12,10 +12,10 @@ import pytest
 from tests.support.cli.user import User
 from twinledger.client import Identity, Permission, RuleLacksRight, SyncLedger, connect_sync
 from twinledger.client import operations as ops
-from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.plans.time_checks import TimeChecks
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.devnet.layout import Layout
+from twinledger.system.warning import LedgerWarning
 
 DAY_US = 86_400 * 10**6
 START_US = 20_000 * DAY_US

@@ -24,9 +24,9 @@ from twinledger.client import (
     SyncLedger,
     connect_sync,
 )
-from twinledger.client.connection.warning import LedgerWarning
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.server.services import consortium_service
+from twinledger.system.warning import LedgerWarning
 
 START_US = 1_577_865_600_000_000
 

@@ -10,7 +10,6 @@ import pytest
 from tests.integration.segments.holding import Ward
 from tests.support.cli.user import User, until
 from twinledger.client import HolderState, Role, operations, proofs
-from twinledger.client.connection.warning import redirected
 from twinledger.client.private_series import transport
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -23,6 +22,7 @@ from twinledger.server.clock import Clock
 from twinledger.server.segments import entries as entries_module
 from twinledger.server.segments.lone_clock import LoneClock
 from twinledger.server.segments.mirrors import Mirrors, MirrorWord
+from twinledger.system.warning import redirected
 from twinledger.testing import TestLedger
 from twinledger.v1.content_pb2 import HolderStatement
 

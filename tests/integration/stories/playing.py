@@ -4,8 +4,8 @@ from asyncio.subprocess import Process
 from pathlib import Path
 from unittest.mock import patch
 
-from twinledger.client.internal.connection import redirected
 from twinledger.demos.runner import load_story, played
+from twinledger.system.warning import redirected
 
 
 def figures_of(name: str, folder: Path, *, short: bool = True) -> dict[str, float | str]:

@@ -13,8 +13,8 @@ from twinledger.cli.shell.lazy_group import LazyGroup
 from twinledger.cli.shell.output import print_json, use_json, warnings_json
 from twinledger.client import Finding, LedgerWarning
 from twinledger.client.blocking.loop_thread import LoopThread
-from twinledger.client.connection import warning
-from twinledger.client.connection.warning import warn
+from twinledger.system import warning
+from twinledger.system.warning import warn
 
 
 async def _warning_call() -> None:

@@ -39,7 +39,6 @@ from twinledger.bulk.importing.standard import Client, Standard
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.bulk.temporary import TemporaryFolder
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.plans.writer import Writer
@@ -51,6 +50,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import printable
 from twinledger.plugins.epcis.importing.steps import EpcisImport
 from twinledger.plugins.fhir.importing.steps import FhirImport
+from twinledger.system.warning import redirected, warn
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 _REPORT_SECONDS: Final = 0.1

@@ -12,7 +12,6 @@ from twinledger.bulk.importing.plan import (
     ProgressCallback,
 )
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.plans.writer import Writer
 from twinledger.client.private_series.privacy import Keep, Privacy
@@ -23,6 +22,7 @@ from twinledger.core.inputs.findings import findings
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, Seconds
+from twinledger.system.warning import warn
 
 if TYPE_CHECKING:
     from twinledger.bulk.importing.importer import Importer

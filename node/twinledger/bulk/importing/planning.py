@@ -37,7 +37,6 @@ from twinledger.bulk.importing.standard import Client, Standard
 from twinledger.bulk.properties import is_label
 from twinledger.bulk.records import Fate, Item, Position, TwinEntry, advising
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import redirected
 from twinledger.client.models import packed, parse_documents
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import some
@@ -57,6 +56,7 @@ from twinledger.core.ledger.escapes import twin_name
 from twinledger.core.twins.models.describing import difference
 from twinledger.core.twins.models.naming import AmbiguousModel, ModelNames, is_free_label
 from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.system.warning import redirected
 from twinledger.v1.model_pb2 import Model
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
-from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.governing import answering_nodes, certifying_warnings
 from twinledger.client.internal.reading import best_effort, check_for_chain, read_consortium
 from twinledger.client.operations import submit_evidence
@@ -26,6 +26,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.heads.evidence import Claim, Evidence, decode_evidence
 from twinledger.system.files.text import as_written
 from twinledger.system.files.user_files import read_file, write_new_file
+from twinledger.system.warning import warn
 
 _KEY_DIGITS = 16
 

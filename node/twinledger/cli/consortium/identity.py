@@ -22,7 +22,7 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import IdentityRecord, Ledger, TransactionReceipt, operations
-from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.governing import check_revocation, endorsement_for, settled
 from twinledger.client.internal.reading import read_consortium
 from twinledger.client.internal.writing import writer_of
@@ -35,6 +35,7 @@ from twinledger.core.ledger.names import member_of
 from twinledger.core.ledger.roles import Role
 from twinledger.server.maintenance.new_keys import submit_new_key
 from twinledger.system.credentials.external.key import ExternalKey
+from twinledger.system.warning import warn
 
 _ROLES = [role.name.lower() for role in Role]
 

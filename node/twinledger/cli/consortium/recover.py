@@ -22,7 +22,6 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.governing import node_faults
 from twinledger.core.consortium.recovery.file import RecoveryFile
 from twinledger.core.consortium.recovery.judging import double_signers
@@ -43,6 +42,7 @@ from twinledger.server.maintenance.recovery_files import (
 )
 from twinledger.system.files.signed_files import load_statement
 from twinledger.system.files.user_files import replace_file, write_new_file
+from twinledger.system.warning import warn
 
 if TYPE_CHECKING:
     from twinledger.server.maintenance.recovery import FreshNode

@@ -17,7 +17,6 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.client import ConsortiumState, TransactionReceipt
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.governing import namespace_holders, plan_warnings
 from twinledger.consensus import NodeId
 from twinledger.core.consortium.files.join_file import JoinFile
@@ -37,6 +36,7 @@ from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.json_form import record_to_json, to_json
 from twinledger.core.ledger.untrusted import legible_quote
 from twinledger.core.proofs.wording.proposals import meaning, setting_value
+from twinledger.system.warning import warn
 
 _OUTCOMES: Final = {
     "PROPOSED": "Proposal {} is made, with your approval.",

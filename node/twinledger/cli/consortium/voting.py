@@ -35,7 +35,7 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.client import ConsortiumState, Ledger, TransactionReceipt, operations
-from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.governing import (
     answering_nodes,
     check_approval,
@@ -57,6 +57,7 @@ from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.json_form import to_json
 from twinledger.server.maintenance.joining import read_join_file
+from twinledger.system.warning import warn
 
 _PLAN_BYTES = 32
 _force_address_option = click.option(

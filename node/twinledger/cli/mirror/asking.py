@@ -12,7 +12,6 @@ from twinledger.cli.mirror.options import DEFAULT_DATABASE, Files, require_mirro
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.output import print_warnings, wants_json
-from twinledger.client.internal.connection import warn
 from twinledger.core.inputs.findings import findings
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -26,6 +25,7 @@ from twinledger.mirror.lake.engine import missing_library
 from twinledger.mirror.lake.manifest import Head, Manifest, lake_errors
 from twinledger.mirror.lake.snapshot import Lake, Snapshot
 from twinledger.mirror.reading.view import LakeAccess, View
+from twinledger.system.warning import warn
 
 _NODE_SECONDS_MAX: Final = 5.0
 _LAKE_SECONDS_MAX: Final = 10.0

@@ -13,7 +13,6 @@ from typing import Final
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Effect, Ledger, Operation, Permission, Role, Twin, operations
 from twinledger.client.dtdl.parser import parse
-from twinledger.client.internal.connection import redirected
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import escape_path, escape_relationship, path_name
@@ -26,6 +25,7 @@ from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.mirror.typed_names import some_names, suggestion
 from twinledger.portal.public.label_choice import PATH, TWIN_PREFIX, LabelChoice
 from twinledger.portal.public.settings import VALUE_PREFIXES, PartRelationship, Publication
+from twinledger.system.warning import redirected
 
 _REPORTED, _SERIES = VALUE_PREFIXES
 _RELATIONSHIP: Final = "relationship/"

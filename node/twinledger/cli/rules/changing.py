@@ -37,12 +37,12 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.governing import commitments, rule_addition
 from twinledger.core.inputs.findings import Finding, findings
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.twins.rules.records import require_offered
+from twinledger.system.warning import warn
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 _UNCHANGED: Final = "Nothing was changed."

@@ -10,12 +10,12 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import completed
-from twinledger.client.internal.connection import redirected
 from twinledger.core.inputs.findings import Finding, Weight, reported
 from twinledger.core.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.core.ledger.json_form import to_json
 from twinledger.core.ledger.untrusted import legible_quote, printable
 from twinledger.core.proofs.wording import phrases
+from twinledger.system.warning import redirected
 
 COLUMN_WIDTH_MAX: Final = 80
 _JSON: Final = "twinledger.cli.json"

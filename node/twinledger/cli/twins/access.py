@@ -41,13 +41,14 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.governing import sale_warning
 from twinledger.client.internal.reading import following
 from twinledger.core.ledger.escapes import escape_key, with_own_names
 from twinledger.core.ledger.json_form import record_to_json, to_json
 from twinledger.core.proofs.wording.phrases import listing
 from twinledger.core.twins.access_rules import AnyRule
+from twinledger.system.warning import warn
 
 _GROUNDS: Final = {
     Ground.OWNER_ADMIN: "the owner's admins always administer and read its twins",

@@ -8,11 +8,11 @@ from twinledger.bulk.importing.samples.classifying import Clash, Dialect, classi
 from twinledger.bulk.importing.samples.private import unseen_periods
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
-from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.reading import FormerSamples, former_samples, sample_identity
 from twinledger.core.inputs.cells import value_label
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.proofs.wording.phrases import plural
+from twinledger.system.warning import redirected
 
 _DIALECT: Final = Dialect(partial(sample_identity, 0))
 _ENDINGS: Final = {

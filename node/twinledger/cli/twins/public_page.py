@@ -12,11 +12,11 @@ from twinledger.cli.mirror.options import DEFAULT_FOLDER, FOLDER_VARIABLE
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Target
 from twinledger.client import Ledger, LedgerError
-from twinledger.client.internal.connection import warn
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.escapes import twin_name
 from twinledger.core.ledger.names import TwinId
+from twinledger.system.warning import warn
 
 if TYPE_CHECKING:
     from twinledger.portal.public.settings import PublicSettings

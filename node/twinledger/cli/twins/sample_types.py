@@ -4,7 +4,6 @@ from dataclasses import replace
 
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.client import Ledger, PropertyValue, Samples
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import planner_of
 from twinledger.core.inputs.cells import GAPS_AMONG_NUMBERS
 from twinledger.core.inputs.digits import is_in_doubt, may_be_padding
@@ -16,6 +15,7 @@ from twinledger.core.inputs.values import read_value
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import path_name
 from twinledger.core.ledger.untrusted import excerpt
+from twinledger.system.warning import warn
 
 
 def check_readable(source: SampleSource) -> None:

@@ -12,7 +12,6 @@ from twinledger.client.approvals.kept_policy import kept_policy_warnings
 from twinledger.client.approvals.reading import ApprovalReads
 from twinledger.client.connection.failures import Rejected, rejected
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.approving import approve_with, lacks_recount, recountings_for
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
 from twinledger.client.operations import Operation
@@ -41,6 +40,7 @@ from twinledger.core.ledger.receipt import EventKind
 from twinledger.core.twins.approvals import ApprovalStatus
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, FiniteSeconds, Seconds
+from twinledger.system.warning import warn
 
 _ENDINGS: Final = {
     EventKind.APPROVAL_EXECUTED: ApprovalStatus.EXECUTED,

@@ -10,7 +10,6 @@ from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import Rejected, rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.private_paths import overlap
@@ -41,6 +40,7 @@ from twinledger.core.proofs.wording.phrases import moment
 from twinledger.core.twins.approvals import LIFETIME_US_MAX
 from twinledger.core.twins.operations.registry import read_operation
 from twinledger.system.credentials.identity import Identity
+from twinledger.system.warning import warn
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.operation_pb2 import AskApproval
 

@@ -13,7 +13,6 @@ from itertools import islice
 from typing import Any, Final, NoReturn, Self, cast
 
 from twinledger.client.connection.failures import client_closed
-from twinledger.client.connection.warning import from_this_line
 from twinledger.client.delivery.pipeline import Pipeline
 from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.sending.signing import Draft
@@ -22,6 +21,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.system.arguments.forks import forked
 from twinledger.system.files import platform
 from twinledger.system.rpc import cancel_and_wait
+from twinledger.system.warning import from_this_line
 
 _CHUNK: Final = 64
 _CHUNK_SECONDS: Final = 0.02

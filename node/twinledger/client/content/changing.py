@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from twinledger.client import operations
-from twinledger.client.connection.warning import warn
 from twinledger.client.content import selecting
 from twinledger.client.content.series import TOP, NamedSeries, in_transactions
 from twinledger.client.operations import Operation
@@ -14,6 +13,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import Limits
 from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.private.collections import is_custodian, is_holder, named_holders
+from twinledger.system.warning import warn
 
 _ERASURE_WORK: Final = 2_000
 """More than the erasure of content costs for each author."""

@@ -23,7 +23,6 @@ import grpc.aio
 from twinledger.client import operations
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.private_paths import overlap, own_twin
 from twinledger.client.operations import Change, Operation
@@ -69,6 +68,7 @@ from twinledger.core.twins.operations.exposure import path_of
 from twinledger.system.arguments.forms import Time
 from twinledger.system.files import durable, platform
 from twinledger.system.rpc import FinalStatus
+from twinledger.system.warning import warn
 from twinledger.v1.content_service_pb2 import StageContentRequest, StagingStart
 
 _VALID_US: Final = HOUR_US

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.consequences import (
     firing_warnings,
     firings_after,
@@ -47,6 +46,7 @@ from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.core.twins.series.totals import sample_bytes
 from twinledger.system.arguments.forms import Time
 from twinledger.system.credentials.identity import Identity
+from twinledger.system.warning import warn
 
 if TYPE_CHECKING:
     from twinledger.client.correcting import private_hours

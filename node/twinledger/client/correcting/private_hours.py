@@ -8,7 +8,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from itertools import groupby
 
-from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.hours import Hour
 from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading.series.filled_hours import hour_of
@@ -23,6 +22,7 @@ from twinledger.core.twins.private.keys import KeyParts
 from twinledger.core.twins.series.corrections import Correction, SampleChange
 from twinledger.core.twins.series.range_totals import Totals
 from twinledger.core.twins.series.totals import sample_bytes
+from twinledger.system.warning import warn
 
 _CODES = {
     GapKind.PRIVATE: Code.SERIES_IS_PRIVATE,

@@ -19,7 +19,6 @@ from typing import Final
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import redirected
 from twinledger.client.content.contents import Contents, selected
 from twinledger.client.content.opening import Opener
 from twinledger.client.correcting.alarm_rules import IGNORE_RULES, find_alarm_rule
@@ -47,6 +46,7 @@ from twinledger.core.twins.private.collections import first_kept_day
 from twinledger.core.twins.state_keys import series_leaf_key
 from twinledger.system.files import durable
 from twinledger.system.files.user_files import errors_naming
+from twinledger.system.warning import redirected
 
 _SAMPLES_MAX: Final = 10_000_000
 _DENIAL_US: Final = HOUR_US

@@ -14,7 +14,6 @@ from contextlib import suppress
 from typing import Final, Self
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.delivery.ending import PROGRAM, OpenBatcher
 from twinledger.client.delivery.recording import Recorder, RecordingError, Unrecorded
 from twinledger.client.plans.writer import Writer
@@ -33,6 +32,7 @@ from twinledger.system.arguments.forms import Time
 from twinledger.system.arguments.names import PathName, TwinName
 from twinledger.system.files import platform
 from twinledger.system.rpc import cancel_and_wait
+from twinledger.system.warning import LedgerWarning
 
 _LONG_WAIT_SECONDS: Final = 10.0
 """A longer wait than this default is meant to save costs."""

@@ -1,4 +1,4 @@
-"""Nodes, sessions, failures and warnings."""
+"""Nodes, sessions and failures."""
 
 from twinledger.client.stubs import lazy_names
 

@@ -19,8 +19,6 @@ from twinledger.client.connection.session import Session as Session
 from twinledger.client.connection.shared_streams import (
     TRANSACTION_BYTES_MAX as TRANSACTION_BYTES_MAX,
 )
-from twinledger.client.connection.warning import redirected as redirected
-from twinledger.client.connection.warning import warn as warn
 from twinledger.client.ledger import session_of as session_of
 from twinledger.client.ledger import transport_of as transport_of
 from twinledger.client.private_series.transport import SegmentTransport as SegmentTransport

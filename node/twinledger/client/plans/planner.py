@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.failures import Rejected, rejected
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.order import Ticket
 from twinledger.client.plans.plan import WritePlan, stopped
@@ -31,6 +30,7 @@ from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.receipt import Outcome
 from twinledger.system.credentials.identity import Identity
+from twinledger.system.warning import LedgerWarning, warn
 from twinledger.v1.transaction_pb2 import TransactionBody
 
 if TYPE_CHECKING:

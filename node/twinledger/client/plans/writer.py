@@ -16,7 +16,6 @@ from typing import Final
 from twinledger.client.connection.failures import KeptOut, Rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.order import Ticket, changed_twin
 from twinledger.client.plans.plan import WritePlan
@@ -33,6 +32,7 @@ from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.frozen import frozen
 from twinledger.system.credentials.identity import Identity
+from twinledger.system.warning import warn
 from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
 
 type Attempt[Result] = Callable[[Sequence[Operation]], Awaitable[Result]]

@@ -12,7 +12,6 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_requests import matches
@@ -31,6 +30,7 @@ from twinledger.core.twins.models.naming import (
     unknown_model,
 )
 from twinledger.system.rpc import cancel_and_wait
+from twinledger.system.warning import warn
 from twinledger.v1.consortium_service_pb2 import ListModelsRequest
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 

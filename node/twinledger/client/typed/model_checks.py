@@ -13,7 +13,6 @@ from collections.abc import Collection, Sequence
 from typing import Final, TypeAlias
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
@@ -24,6 +23,7 @@ from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.untrusted import printable
 from twinledger.core.twins.models.records import CHECKED_PREFIX
+from twinledger.system.warning import warn
 
 Kinds: TypeAlias = Collection[type[Properties]]
 

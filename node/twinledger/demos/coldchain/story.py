@@ -6,7 +6,6 @@ from typing import Any, Final
 
 from twinledger.client import Ledger
 from twinledger.client import operations as op
-from twinledger.client.internal.connection import redirected
 from twinledger.demos.coldchain import documents
 from twinledger.demos.coldchain.documents import (
     ARRIVAL,
@@ -23,6 +22,7 @@ from twinledger.demos.coldchain.documents import (
     write_document,
 )
 from twinledger.demos.stage import Ending, Figure, Stage, Story
+from twinledger.system.warning import redirected
 
 MEMBERS: Final = ("maker", "polar", "swift", "hospital")
 DOCK, LOGGER, PHARMACY = "maker/dock", "maker/logger", "hospital/pharmacy"

@@ -6,7 +6,6 @@ from itertools import product, starmap
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.content.changing import Selection
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.verified_reads import Reads
@@ -24,6 +23,7 @@ from twinledger.plugins.epcis.documents.facts import SERIES, facts_of
 from twinledger.plugins.epcis.documents.identifiers import has_key
 from twinledger.plugins.epcis.documents.sensors import sensed
 from twinledger.plugins.epcis.log_reader import LogReader, logs, members_with_hidden_logs
+from twinledger.system.warning import warn
 
 _KEEP_A_COPY: Final = " To import those again, keep their files or export them as EPCIS beforehand."
 

@@ -6,7 +6,6 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import redirected
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.identities import identity_record
 from twinledger.client.reading.series.filled_hours import hour_of
@@ -27,6 +26,7 @@ from twinledger.plugins.epcis.documents.event_log import (
     is_log_series,
 )
 from twinledger.plugins.epcis.documents.events import Event
+from twinledger.system.warning import redirected
 
 _WINDOW_SAMPLES: Final = 5_000
 

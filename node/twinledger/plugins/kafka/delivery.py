@@ -11,7 +11,6 @@ from functools import cache
 from typing import Final
 
 from twinledger.client import Ledger, WritePlan
-from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.writing import (
     Privacy,
     PrivateCourier,
@@ -36,6 +35,7 @@ from twinledger.core.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.plugins.kafka.batch import Batch
 from twinledger.plugins.kafka.letters import Letters
 from twinledger.plugins.kafka.messages import without_value
+from twinledger.system.warning import redirected
 
 _ERASED: Final = "erased readings"
 

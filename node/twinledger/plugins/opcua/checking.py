@@ -8,7 +8,7 @@ from asyncua import ua
 from asyncua.ua.attribute_ids import AttributeIds
 
 from twinledger.client import Finding, Identity, Ledger, connect, operations
-from twinledger.client.internal.connection import redirected, session_of, warn
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.writing import (
     declared_paths,
     find_private_names,
@@ -36,6 +36,7 @@ from twinledger.plugins.opcua.subscription import Subscription
 from twinledger.plugins.opcua.values import change_of, lasting_error
 from twinledger.plugins.opcua.variables import Variable
 from twinledger.system.files import platform
+from twinledger.system.warning import redirected, warn
 
 Result: TypeAlias = tuple[str, str | LedgerError]
 _PrivateUnits: TypeAlias = dict[tuple[str, tuple[str, ...]], dict[str, str]]

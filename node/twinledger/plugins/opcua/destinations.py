@@ -11,7 +11,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any, Final
 
 from twinledger.client import Identity, Ledger, Section, Twin, Value, connect
-from twinledger.client.internal.connection import redirected, session_of
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import PlainReads, for_each
 from twinledger.client.internal.writing import planner_of
 from twinledger.connectors.fitting import SLOTS, fitted
@@ -24,6 +24,7 @@ from twinledger.core.proofs.wording.phrases import time_text
 from twinledger.plugins.opcua.settings import Settings
 from twinledger.plugins.opcua.variables import Variable, is_same_unit
 from twinledger.system.rpc import RETRYABLE
+from twinledger.system.warning import redirected
 from twinledger.v1.twin_service_pb2 import GetTotalsRequest
 
 UNITS: Final = "units/"

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from twinledger.client import Ledger, Operation, TwinCondition
-from twinledger.client.internal.connection import redirected, warn
 from twinledger.client.internal.writing import Seen, check_seen, digest_of, sender_of
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.canonical import CanonicalValue
@@ -31,6 +30,7 @@ from twinledger.mirror.approvals.answers import ApprovalDetail, Standing
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.portal.signing.outcomes import wait_for_block
+from twinledger.system.warning import redirected, warn
 
 _ASKING_S: Final = 6.0
 _CHECKING_S: Final = 15.0

@@ -23,7 +23,7 @@ from twinledger.client import (
     TransactionStatus,
     WritePlan,
 )
-from twinledger.client.internal.connection import redirected, session_of, warn
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.writing import (
     Journal,
     Sender,
@@ -45,6 +45,7 @@ from twinledger.portal.signing.idempotency import Idempotency, RequestJournal, S
 from twinledger.portal.signing.keys import Keys
 from twinledger.portal.signing.lookups import Lookups
 from twinledger.portal.signing.outcomes import is_erased, outcome_of, wait_for_block
+from twinledger.system.warning import redirected, warn
 
 FOLLOWING_S: Final = 5.0
 """How long `followed` waits for the mirror to store a receipt's block."""

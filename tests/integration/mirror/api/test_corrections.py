@@ -14,9 +14,7 @@ from twinledger.client import Identity, Profile, Samples, Timestamp, connect
 from twinledger.client import operations as op
 from twinledger.devnet.upgrading import vote_for_newest
 
-pytestmark = pytest.mark.filterwarnings(
-    "ignore::twinledger.client.connection.warning.LedgerWarning"
-)
+pytestmark = pytest.mark.filterwarnings("ignore::twinledger.system.warning.LedgerWarning")
 
 HOUR = {"from": "2025-01-01T00:00Z", "to": "2025-01-01T01:00Z"}
 REASON = "=1+1 <b>slip</b>"

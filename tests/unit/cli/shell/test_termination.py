@@ -13,7 +13,7 @@ PROGRAM = """
 import errno, click
 from twinledger.cli.shell import output
 from twinledger.cli.shell.lazy_group import LazyGroup
-from twinledger.client.connection.warning import warn
+from twinledger.system.warning import warn
 from twinledger.core.inputs.findings import Finding
 
 @click.command()

@@ -13,7 +13,6 @@ from twinledger.bulk.importing.lookups import whole
 from twinledger.bulk.importing.spool import Hour
 from twinledger.bulk.importing.staging import StagedSeries
 from twinledger.bulk.records import keep_cell
-from twinledger.client.connection.warning import redirected
 from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
@@ -34,6 +33,7 @@ from twinledger.core.ledger.names import member_of
 from twinledger.core.twins.fleets import fleet_name
 from twinledger.core.twins.private.collections import collection_id, named_holders
 from twinledger.core.twins.private.defaults import decode_private_models, private_models_key
+from twinledger.system.warning import redirected
 
 _LISTED_MAX: Final = 8
 

@@ -15,7 +15,6 @@ from functools import lru_cache, partial
 from typing import Final, TypeAlias
 
 from twinledger.client.connection.failures import Rejected
-from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.dividing import Series
 from twinledger.client.delivery.loads import Run, joined
 from twinledger.client.delivery.private.binding import Binder, bind_operations, notes_of
@@ -33,6 +32,7 @@ from twinledger.client.sending.write_terms import KnownTerms, Wanted, by_twin
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import member_of
+from twinledger.system.warning import warn
 
 SendRuns: TypeAlias = Callable[[Sequence[Run], WritePlan, Iterator[float]], Awaitable[object]]
 """A ``committing.Send`` that also gets the samples of its transaction."""

@@ -4,7 +4,6 @@ from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
-from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.plans.time_checks import TimeChecks
 from twinledger.client.plans.times import TwinKey
 from twinledger.client.plans.writer import Writer
@@ -15,6 +14,7 @@ from twinledger.client.sending.plain_values import SERIES
 from twinledger.client.series_reads import SeriesReader
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, suppress_codes
+from twinledger.system.warning import redirected, warn
 
 
 @asynccontextmanager

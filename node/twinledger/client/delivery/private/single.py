@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from typing import NamedTuple, Self
 
-from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.loads import Run
 from twinledger.client.delivery.private.committing import submit_surely
 from twinledger.client.delivery.private.courier import PrivateCourier
@@ -20,6 +19,7 @@ from twinledger.client.sending.write_terms import Binding, SeriesTerms
 from twinledger.client.wire import to_message
 from twinledger.core.ledger import names
 from twinledger.core.ledger.values import from_wire
+from twinledger.system.warning import warn
 from twinledger.v1.private_series_pb2 import CommitSegment
 
 

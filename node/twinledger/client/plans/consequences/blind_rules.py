@@ -4,7 +4,6 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import UNCHECKED, harmless
 from twinledger.client.reading.best_effort import some
@@ -12,6 +11,7 @@ from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.trusted import has_private_series, trusted_answers
 from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.system.warning import warn
 from twinledger.v1 import write_terms_pb2 as pb
 from twinledger.v1.operation_pb2 import CreateTwin
 

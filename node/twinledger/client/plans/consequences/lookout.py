@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import STREAM_AGE_SECONDS, UNCHECKED, RuleCache
 from twinledger.client.reading.plain_reads import PlainReads
@@ -23,6 +22,7 @@ from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.receipt import EventKind
 from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.system.rpc import RETRYABLE
+from twinledger.system.warning import warn
 from twinledger.v1.access_pb2 import EFFECT_REVOKE, PERMISSION_WRITE
 from twinledger.v1.rule_pb2 import AcceptRule
 

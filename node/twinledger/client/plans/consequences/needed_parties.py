@@ -15,7 +15,6 @@ from typing import Final
 
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.plans.consequences.cache import UNCHECKED
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.plain_reads import PlainReads
@@ -31,6 +30,7 @@ from twinledger.core.ledger.names import MemberName
 from twinledger.core.twins.access import READ_ALL
 from twinledger.core.twins.access_rules import SignOff, Subject, in_force, read_sign_off
 from twinledger.core.twins.approvals import ApprovalRecord, ApprovalStatus
+from twinledger.system.warning import warn
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest, ListTwinsResponse
 

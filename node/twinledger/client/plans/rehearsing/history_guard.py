@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.reading.verified_reads import Reads
@@ -19,6 +18,7 @@ from twinledger.core.inputs.findings import Finding, Weight
 from twinledger.core.ledger.deferred import deferred
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.system.rpc import RETRYABLE
+from twinledger.system.warning import warn
 
 if TYPE_CHECKING:
     from twinledger.client.plans.rehearsing import casting, stand_in, tally

@@ -6,7 +6,6 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Final
 
-from twinledger.client.connection.warning import warn
 from twinledger.client.private_series.reading.pages import SeriesPages
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.filled_hours import hour_of
@@ -17,6 +16,7 @@ from twinledger.core.proofs.series.gaps import ABSENCES, Gap, merged, refuse_fig
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.core.twins.series.corrections import Correction
 from twinledger.core.twins.series.range_totals import Totals, combined
+from twinledger.system.warning import warn
 
 _WARNINGS_MAX: Final = 5
 

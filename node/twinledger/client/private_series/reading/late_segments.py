@@ -7,13 +7,13 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from twinledger.client.connection.warning import warn
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.system.rpc import cancel_and_wait
+from twinledger.system.warning import warn
 
 _SEGMENTS_MAX: Final = 256
 _SERIES_MAX: Final = 200_000

@@ -10,7 +10,6 @@ from typing import Any, Final, NamedTuple
 from twinledger.bulk.importing.lookups import existing_twins
 from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import ModelDocument, Position, Record, TwinEntry
-from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples
@@ -37,6 +36,7 @@ from twinledger.plugins.epcis.documents.identifiers import has_key
 from twinledger.plugins.epcis.documents.sensors import Sensed, twins_of
 from twinledger.plugins.epcis.importing.origins import Origins
 from twinledger.plugins.epcis.log_reader import is_genuine, logs, series_of
+from twinledger.system.warning import redirected, warn
 
 _UNREADABLE: Final = (Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED)
 

@@ -13,7 +13,6 @@ from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import Position
 from twinledger.client.approvals.approvals import Approvals
 from twinledger.client.approvals.conditions import alarm_sentences, limit_sentences
-from twinledger.client.connection.warning import redirected
 from twinledger.client.custody import CustodyChanges
 from twinledger.client.reading.custody import custodians, read_custody
 from twinledger.client.records.approvals import Approval
@@ -31,6 +30,7 @@ from twinledger.plugins.epcis.documents.events import STEPS, Event
 from twinledger.plugins.epcis.importing.log import Entry
 from twinledger.plugins.epcis.importing.packing import PARTS_MAX, Packing
 from twinledger.plugins.epcis.importing.parties import Parties
+from twinledger.system.warning import redirected
 from twinledger.v1.custody_pb2 import HandOver
 
 NOTE: Final = "EPCIS shipping event"

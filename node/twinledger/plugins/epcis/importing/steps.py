@@ -17,7 +17,6 @@ from twinledger.bulk.importing.plan import OnConflict
 from twinledger.bulk.importing.staging import Staging
 from twinledger.bulk.importing.standard import Client, Standard
 from twinledger.bulk.records import Fate, Item, Loss, Note, Position, Refusal, Tally, TwinEntry
-from twinledger.client.connection.warning import warn
 from twinledger.client.reading.best_effort import some
 from twinledger.core.consortium.members import Consortium
 from twinledger.core.inputs.findings import Finding, Weight
@@ -42,6 +41,7 @@ from twinledger.plugins.epcis.importing.shipments import Shipments, things_of
 from twinledger.plugins.epcis.importing.things import ELSEWHERE, FOREIGN, Things
 from twinledger.plugins.epcis.importing.vouching import Vouching
 from twinledger.plugins.epcis.importing.withdrawals import READING_REASON, Withdrawals
+from twinledger.system.warning import warn
 
 _ERASED: Final = Finding(
     Code.SERIES_ERASED, "an event has a reading or a fact of a period that was erased", Weight.STOP

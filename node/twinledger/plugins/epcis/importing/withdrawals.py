@@ -10,7 +10,6 @@ from twinledger.bulk.importing.delivery import Delivery
 from twinledger.bulk.importing.findings import cause_of
 from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import Position
-from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.custody import ENTRIES_MAX, read_custody
@@ -36,6 +35,7 @@ from twinledger.plugins.epcis.log_reader import (
     members_with_hidden_logs,
     series_of,
 )
+from twinledger.system.warning import redirected, warn
 
 READING_REASON: Final = "A reading of the wrong EPCIS event "
 """A corrective event may state such a reading again."""

@@ -18,7 +18,6 @@ from twinledger.bulk.importing.samples.private import PrivatePlan, unseen_period
 from twinledger.bulk.importing.staging import StagedSeries
 from twinledger.bulk.importing.standard import Client
 from twinledger.bulk.records import Fate, Item, Position, SampleRun
-from twinledger.client.connection.warning import redirected
 from twinledger.client.private_series.privacy import Privacy
 from twinledger.client.reading.series.corrected_hours import sample_identity
 from twinledger.client.reading.twin_lists import for_each
@@ -30,6 +29,7 @@ from twinledger.plugins.fhir.documents.reading import Entry
 from twinledger.plugins.fhir.documents.results import ABSENT, Result
 from twinledger.plugins.fhir.stored.dossiers import REASON, Dossier
 from twinledger.plugins.fhir.stored.register import Register
+from twinledger.system.warning import redirected
 
 SERIES_MAX: Final = 480
 """For one twin. Each has a legend, and a device may give a twin 512 private values and files."""

@@ -8,7 +8,6 @@ from contextlib import AbstractContextManager
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.selecting import records_named
 from twinledger.client.content.series import TOP, series_named
@@ -29,6 +28,7 @@ from twinledger.plugins.fhir.stored.logs import parts_of
 from twinledger.plugins.fhir.stored.register import Register
 from twinledger.plugins.fhir.stored.remains import Search
 from twinledger.plugins.fhir.stored.wording import erasure_step
+from twinledger.system.warning import warn
 from twinledger.v1.operation_pb2 import Operation
 
 _SERIES_ALONE: Final = (

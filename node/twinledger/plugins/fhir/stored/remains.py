@@ -9,7 +9,6 @@ from collections import defaultdict
 from collections.abc import Collection, Sequence
 
 from twinledger.client import operations
-from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.selecting import records_named
 from twinledger.client.content.series import TOP
@@ -36,6 +35,7 @@ from twinledger.plugins.fhir.stored.dossiers import (
 )
 from twinledger.plugins.fhir.stored.logs import parts_of
 from twinledger.plugins.fhir.stored.register import MENTION, Register
+from twinledger.system.warning import redirected, warn
 
 
 class Search:

@@ -1,7 +1,7 @@
 """The actions that answer other members: approvals, proposals, offered rules and alarms."""
 
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt, connect, operations
-from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.governing import acceptance, check_approval, proposal_to_vote_on
 from twinledger.client.internal.writing import ClosingRequest, closing, declining, writer_of
 from twinledger.core.ledger.canonical import Timestamp
@@ -9,6 +9,7 @@ from twinledger.core.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal.signing import conditions
 from twinledger.portal.signing.actions import Action, present
+from twinledger.system.warning import warn
 
 
 def approve(

@@ -16,7 +16,7 @@ from twinledger.client import (
     Value,
     operations,
 )
-from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import PlainReads, in_order_for_rules, overlap
 from twinledger.client.internal.writing import (
     AS_BOUND,
@@ -40,6 +40,7 @@ from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.operations.exposure import path_of
 from twinledger.portal.signing.actions import Action, submit
 from twinledger.system.arguments.forms import Time
+from twinledger.system.warning import warn
 
 
 def update(
