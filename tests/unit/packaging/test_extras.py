@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[3]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 EXTRAS = PROJECT["optional-dependencies"]
 MIRROR = {Requirement(each).name for each in EXTRAS["mirror-core"]} | {"pyarrow"}
-OF_BASE_AND_CLIENT = {"cryptography", "google", "grpc", "nacl"}
+OF_BASE_AND_CLIENT = {"cachetools", "cryptography", "google", "grpc", "nacl"}
 
 
 def imported_by(file: Path) -> set[str]:
