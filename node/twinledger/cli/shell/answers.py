@@ -1,6 +1,6 @@
 """The answer that a command returns, and the one place that prints it."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any
 
 import click
@@ -12,9 +12,11 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
+from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.json_form import to_json
+from twinledger.system.warning import warn
 
 
 @frozen
@@ -27,6 +29,8 @@ class Answer:
         warnings: Findings. They join a JSON object, and otherwise go to standard error.
         exit_code: The command's exit code.
         error: An error to report after the answer; the command then exits with 1.
+        remarks: Lines for people on standard error, after the text. `--json` leaves them out.
+        is_bare: Whether the JSON is the record alone. Findings then go to standard error.
     """
 
     record: Any
@@ -34,6 +38,8 @@ class Answer:
     warnings: Sequence[str] = ()
     exit_code: int = 0
     error: LedgerError | None = None
+    remarks: Iterable[str] = ()
+    is_bare: bool = False
 
 
 def finish(answer: Answer) -> None:
@@ -48,12 +54,12 @@ def finish(answer: Answer) -> None:
 def show(answer: Answer, *, one_line: bool = False) -> None:
     """Prints an answer. A command with many, such as a watch, shows each as `one_line` of JSON."""
     if not wants_json():
-        for line in [answer.text] if isinstance(answer.text, str) else answer.text:
-            click.echo(line)
+        narrate(answer.text)
+        narrate(answer.remarks, err=True)
         print_warnings(answer.warnings)
         return
     document = to_json(answer.record)
-    if isinstance(document, dict):
+    if isinstance(document, dict) and not answer.is_bare:
         document |= warnings_json(answer.warnings)
     else:
         print_warnings(answer.warnings)
@@ -63,7 +69,24 @@ def show(answer: Answer, *, one_line: bool = False) -> None:
         print_json(document)
 
 
-def narrate(text: str, *, err: bool = False) -> None:
+def narrate(text: str | Iterable[str], *, err: bool = False) -> None:
     """Tells people what a command is doing, or is about to ask. `--json` leaves it out."""
     if not wants_json():
-        click.echo(text, err=err)
+        for line in [text] if isinstance(text, str) else text:
+            click.echo(line, err=err)
+
+
+def warn_programs(findings: Iterable[Finding]) -> None:
+    """Gives `--json` the findings that people get in other words, from `narrate`."""
+    if wants_json():
+        warn(findings)
+
+
+async def for_people[Result](read: Callable[[], Awaitable[Result]], default: Result) -> Result:
+    """Makes a read that only the text needs. With `--json` it returns `default` instead."""
+    return default if wants_json() else await read()
+
+
+def can_prompt() -> bool:
+    """Returns whether a command may ask a question: a program that reads JSON cannot answer."""
+    return not wants_json()

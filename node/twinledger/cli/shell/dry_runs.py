@@ -1,21 +1,15 @@
-"""Submits a transaction and prints what it did or, with `--dry-run`, what it would do."""
+"""Submits a transaction, and answers with what it did or, with `--dry-run`, what it would do."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import click
 
+from twinledger.cli.shell.answers import Answer, show
 from twinledger.cli.shell.asking.options import submit
-from twinledger.cli.shell.output import (
-    print_json,
-    print_sentence,
-    print_warnings,
-    wants_json,
-    warnings_json,
-)
-from twinledger.cli.shell.rendering import event_lines, print_differences
+from twinledger.cli.shell.output import sentence
+from twinledger.cli.shell.rendering import differences_text, event_lines
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt
 from twinledger.core.ledger.escapes import twin_name
-from twinledger.core.ledger.json_form import to_json
 from twinledger.core.ledger.untrusted import printable
 
 dry_run_option = click.option(
@@ -34,21 +28,34 @@ async def submit_or_simulate(
     return await submit(ledger, *changes)
 
 
+def write_answer(
+    result: TransactionReceipt | Simulation,
+    warnings: Sequence[str] = (),
+    *,
+    notes: Iterable[str] = (),
+) -> Answer:
+    """Returns what a transaction did, or what it would do. `notes` follow a receipt for people."""
+    if isinstance(result, Simulation):
+        return Answer(result, simulation_lines(result), warnings)
+    return Answer(result, _receipt_lines(result, notes), warnings)
+
+
 def print_result(
     result: TransactionReceipt | Simulation, warnings: Sequence[str], *, notes: Sequence[str] = ()
 ) -> None:
-    """Prints what a transaction did, or what it would do. `notes` follow a receipt for people."""
-    if isinstance(result, Simulation):
-        print_simulation(result, warnings)
-    elif wants_json():
-        print_json(result.to_json() | warnings_json(warnings))
-    else:
-        for line in event_lines(result):
-            click.echo(line)
-        click.echo(f"in block {result.height}, transaction {result.transaction_id.hex()}")
-        for note in notes:
-            print_sentence(note)
-        print_warnings(warnings)
+    """Prints the answer of `write_answer`."""
+    show(write_answer(result, warnings, notes=notes))
+
+
+def print_simulation(simulation: Simulation, warnings: Sequence[str]) -> None:
+    """Prints the answer of `write_answer`."""
+    show(write_answer(simulation, warnings))
+
+
+def _receipt_lines(receipt: TransactionReceipt, notes: Iterable[str]) -> Iterator[str]:
+    yield from event_lines(receipt)
+    yield f"in block {receipt.height}, transaction {receipt.transaction_id.hex()}"
+    yield from map(sentence, notes)
 
 
 def simulated_events(simulation: Simulation) -> list[str]:
@@ -57,17 +64,12 @@ def simulated_events(simulation: Simulation) -> list[str]:
     return [f"would be {line.strip().removesuffix(', version 0')}" for line in lines]
 
 
-def print_simulation(simulation: Simulation, warnings: Sequence[str]) -> None:
-    """Prints the effects that a transaction would have, and how each twin would differ."""
-    if wants_json():
-        print_json(to_json(simulation) | warnings_json(warnings))
-        return
-    for line in simulated_events(simulation):
-        click.echo(line)
+def simulation_lines(simulation: Simulation) -> Iterator[str]:
+    """Yields the effects that a transaction would have, and how each twin would differ."""
+    yield from simulated_events(simulation)
     for twin_id, differences in simulation.differences.items():
         if differences:
-            click.echo(f"\n{printable(twin_name(twin_id))}")
-            print_differences(differences, full=False)
+            yield f"\n{printable(twin_name(twin_id))}"
+            yield differences_text(differences, full=False)
     height = simulation.receipt.height - 1
-    click.echo(f"\nNothing was changed. This is one node's unproven answer at block {height}.")
-    print_warnings(warnings)
+    yield f"\nNothing was changed. This is one node's unproven answer at block {height}."

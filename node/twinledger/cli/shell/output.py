@@ -65,10 +65,17 @@ def explains() -> bool:
     return not meta[_ABRIDGED]
 
 
+def note_lines(*notes: str) -> Iterator[str]:
+    """Yields general caveats and details, but only with `--explain`."""
+    if notes and explains():
+        yield sentence("\n".join(notes))
+
+
 def print_notes(*notes: str) -> None:
     """Prints general caveats and details with `--explain`."""
-    if notes and not wants_json() and explains():
-        print_sentence("\n".join(notes))
+    if not wants_json():
+        for line in note_lines(*notes):
+            click.echo(line)
 
 
 def print_answer(content: Any, text: str) -> None:
@@ -96,13 +103,17 @@ def _print_document(content: Any, indent: int | None) -> None:
 
 
 def print_fields(fields: Iterable[tuple[str, Any]]) -> None:
-    """Prints one name and its value per line."""
+    """Prints the text of `fields_text`."""
+    click.echo(fields_text(fields))
+
+
+def fields_text(fields: Iterable[tuple[str, Any]]) -> str:
+    """Returns one name and its value per line."""
     rows = [
         (name, "-" if value is None else _field_text(name, str(value))) for name, value in fields
     ]
     width = max(len(name) for name, _ in rows)
-    for name, value in rows:
-        click.echo(f"{name:<{width}}  {value}")
+    return "\n".join(f"{name:<{width}}  {value}" for name, value in rows)
 
 
 def _field_text(name: str, text: str) -> str:
@@ -110,9 +121,14 @@ def _field_text(name: str, text: str) -> str:
     return text if own is None or own(text) == text else printable(own(text))
 
 
+def sentence(text: str) -> str:
+    """Returns a text with own names in quotes, where they cannot pass for this program's words."""
+    return with_own_names(text, legible_quote)
+
+
 def print_sentence(text: str, *, err: bool = False) -> None:
-    """Prints a text with own names in quotes, where they cannot pass for this program's words."""
-    click.echo(with_own_names(text, legible_quote), err=err)
+    """Prints the text of `sentence`."""
+    click.echo(sentence(text), err=err)
 
 
 def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
@@ -198,17 +214,24 @@ def leave_to_explain(is_secondary: Callable[[Finding], bool]) -> None:
 
 
 def print_warnings(warnings: Iterable[str]) -> None:
-    """Prints findings on standard error; one that asks for no action as a note."""
+    """Prints findings on standard error."""
+    for line in warning_lines(warnings):
+        click.echo(line, err=True)
+
+
+def warning_lines(warnings: Iterable[str]) -> Iterator[str]:
+    """Yields a line for each finding. One that asks for no action is labelled as a note."""
     meta = ctx.meta if (ctx := click.get_current_context(silent=True)) else {}
-    for each in warnings:
+    for warning in warnings:
         label = "Warning"
-        if isinstance(each, Finding) and _JSON not in meta:
-            is_secondary = any(test(each) for test in meta.get(_SECONDARY, ()))
+        if isinstance(warning, Finding) and _JSON not in meta:
+            is_secondary = any(test(warning) for test in meta.get(_SECONDARY, ()))
             if is_secondary and not explains():
                 continue
-            is_fact = each.code in _FACTS or each.fields.get("cause") == "transfer"
-            label = "Note" if is_secondary or is_fact or each.weight is Weight.NOTE else label
-        print_sentence(f"{label}: {each}", err=True)
+            is_fact = warning.code in _FACTS or warning.fields.get("cause") == "transfer"
+            if is_secondary or is_fact or warning.weight is Weight.NOTE:
+                label = "Note"
+        yield sentence(f"{label}: {warning}")
 
 
 def warnings_json(warnings: Sequence[str]) -> dict[str, Any]:

@@ -1,15 +1,15 @@
 """The shared parts of the commands that write a proof: options, request and output."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer, narrate, show
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.client import Proof, Question, TrustedHead
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.proofs.wording.phrases import plural
@@ -33,8 +33,10 @@ def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return command
 
 
-def write_proof(question: Question, head: Path | None, out: Path, connection: Connection) -> None:
-    """Requests a proof, verifies it, writes it, and prints what it proves.
+def prove_to_file(
+    question: Question, head: Path | None, out: Path, connection: Connection
+) -> Answer:
+    """Requests a proof, verifies it, writes it, and answers with what it proves.
 
     Raises:
         LedgerError: no node can prove it, or the proof is invalid.
@@ -42,7 +44,13 @@ def write_proof(question: Question, head: Path | None, out: Path, connection: Co
     """
     trusted = None if head is None else TrustedHead.load(head)
     proof = connection.run(lambda ledger: ledger.prove(question, trusted=trusted))
-    deliver_proof(proof, head, out, connection)
+    save_proof(proof, out)
+    return proof_answer(proof, head, out, connection)
+
+
+def write_proof(question: Question, head: Path | None, out: Path, connection: Connection) -> None:
+    """Prints the answer of `prove_to_file`."""
+    show(prove_to_file(question, head, out, connection))
 
 
 def deliver_proof(
@@ -50,37 +58,51 @@ def deliver_proof(
 ) -> None:
     """Writes a verified proof, and prints what it proves."""
     save_proof(proof, out)
-    if wants_json():
-        written = {"file": str(out), "bytes": len(proof.raw)}
-        print_json(proof.proven.as_json() | written | (warnings_json(warnings) if warnings else {}))
-    else:
-        print_proof(proof, out, connection, head)
-        print_warnings(warnings)
+    show(proof_answer(proof, head, out, connection, warnings))
 
 
 def print_condition(proof: Proof) -> None:
+    """Prints `condition_lines`."""
+    narrate(condition_lines(proof))
+
+
+def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | None = None) -> None:
+    """Prints `proof_lines`."""
+    narrate(proof_lines(proof, out, connection, head))
+
+
+def proof_answer(
+    proof: Proof, head: Path | None, out: Path, connection: Connection, warnings: Sequence[str] = ()
+) -> Answer:
+    """Returns what a saved proof proves."""
+    record = proof.proven.as_json() | {"file": str(out), "bytes": len(proof.raw)}
+    return Answer(record, proof_lines(proof, out, connection, head), warnings, is_bare=not warnings)
+
+
+def condition_lines(proof: Proof) -> Iterator[str]:
     """Tells a proof's maker how to avoid the condition in its verdict, if it has one."""
     if proof.proven.claim.facts.get("makers_word", {}).get("rights"):
-        click.echo(
+        yield (
             "Its figures hold only IF their authors had the right to send them. To avoid that"
             " condition, wait until your member's mirror has sealed or confirmed these days"
             " (docs/private-series.md#mirrors-and-seals)."
         )
 
 
-def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | None = None) -> None:
-    """Prints the statements of a saved proof, and how to check it."""
-    for sentence in proof.proven.summary[:2]:
-        click.echo(sentence)
+def proof_lines(
+    proof: Proof, out: Path, connection: Connection, head: Path | None = None
+) -> Iterator[str]:
+    """Yields the statements of a saved proof, and how to check it."""
+    yield from proof.proven.summary[:2]
     if opening := proof.proven.claim.facts.get("opening"):
         secret = "the private value" if "value" in opening else "the file's size, name and hashes"
-        click.echo(f"Whoever gets this proof learns {secret}; no erasure takes that back.")
+        yield f"Whoever gets this proof learns {secret}; no erasure takes that back."
     if count := proof.proven.claim.facts.get("disclosed"):
         held = plural(count, "private sample or correction", "private samples or corrections")
-        click.echo(f"Whoever gets this proof learns {held}; no erasure takes that back.")
+        yield f"Whoever gets this proof learns {held}; no erasure takes that back."
         if proof.series and proof.series.detail != "samples":
-            click.echo("Totals hide only samples that are sealed, in hours without a correction.")
-    print_condition(proof)
+            yield "Totals hide only samples that are sealed, in hours without a correction."
+    yield from condition_lines(proof)
     if head is None:
         # The chain id is that of the user's profile. A proof must never vouch for its own.
         chain_id = connection.target.trusted.chain_id.hex()
@@ -88,7 +110,7 @@ def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | No
     else:
         check = next_command(Step.VERIFY_FROM_HEAD, proof_file=out, head_file=head)
     verdict = "Proven" if proof.proven.is_complete else "Proven IN PART"
-    click.echo(f"{verdict} in {out}, {len(proof.raw)} bytes. Check it with: {check}")
+    yield f"{verdict} in {out}, {len(proof.raw)} bytes. Check it with: {check}"
 
 
 def save_proof(proof: Proof, out: Path) -> None:

@@ -5,9 +5,7 @@ from collections.abc import Iterable, Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
-import click
-
-from twinledger.cli.shell.output import COLUMN_WIDTH_MAX, print_table
+from twinledger.cli.shell.output import COLUMN_WIDTH_MAX, table_text
 from twinledger.client import (
     ApprovalRun,
     Difference,
@@ -120,10 +118,10 @@ def value_text(value: PropertyValue, *, full: bool) -> str:
     return _json_text(json_form.value_to_json(value), full)
 
 
-def print_differences(
+def differences_text(
     differences: Sequence[Difference], *, full: bool, opened: Iterable[OpenedContent] = ()
-) -> None:
-    """Prints a table of the differences between two states of a twin, with its private values."""
+) -> str:
+    """Returns a table of the differences between two states of a twin, with its private values."""
     values = {each.reference.commitment: each.value for each in opened if each.has_value}
 
     def text(key: str, value: Any) -> str:
@@ -140,8 +138,7 @@ def print_differences(
         return f"(private, {commitment.hex()[:8]}) for {readers}"
 
     if not differences:
-        click.echo("No differences.")
-        return
+        return "No differences."
     rows = [
         (
             each.key,
@@ -151,7 +148,7 @@ def print_differences(
         )
         for each in differences
     ]
-    print_table(("PART", "CHANGE", "BEFORE", "AFTER"), rows)
+    return table_text(("PART", "CHANGE", "BEFORE", "AFTER"), rows)
 
 
 def operations_text(operations: Iterable[Operation], *, full: bool) -> str:

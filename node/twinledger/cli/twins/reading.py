@@ -25,7 +25,7 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.cli.shell.rendering import operations_text, print_differences, value_text
+from twinledger.cli.shell.rendering import differences_text, operations_text, value_text
 from twinledger.cli.twins.model_values import units_of
 from twinledger.client import (
     Cursor,
@@ -135,7 +135,7 @@ def diff(
     if not device_time:  # by the devices' time a state is not that of one version
         print_sentence("{} from {} to {}".format(twin_id, *map(_state_text, states)))
     opened = [each for state in states if state for each in state.opened]
-    print_differences(result.differences, full=full, opened=opened)
+    click.echo(differences_text(result.differences, full=full, opened=opened))
     _note_partial(*states)
 
 

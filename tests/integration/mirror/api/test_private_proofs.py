@@ -12,7 +12,7 @@ from tests.support.execution.ruling import adopted, definition
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.rig import HOUR_US, Rig, rig_in
 from tests.support.proofs.files import ProofFile
-from twinledger.cli.shell.proving import print_condition
+from twinledger.cli.shell.proving import condition_lines
 from twinledger.client import Code, LedgerWarning, proofs
 from twinledger.client import operations as op
 from twinledger.core.proofs.bundle import Bundle
@@ -90,7 +90,7 @@ def test_evidence_has_a_private_series_only_for_its_readers_and_its_period(ward:
     assert values_in(case("utility/admin", from_us=START_US + HOUR_US + 1).proof) == [LATE]
 
 
-def test_evidence_has_samples_from_before_the_twin_and_names_their_condition(ward: Rig, capsys):
+def test_evidence_has_samples_from_before_the_twin_and_names_their_condition(ward: Rig):
     ward.write(op.create_twin("vat"))
     samples = {name: [(START_US, EARLY)] for name in ("acid", "brix", "ph")}
     ward.wait_for(ward.ledger.twins.record("vat", samples, readers=["member:utility"])[-1].height)
@@ -98,8 +98,7 @@ def test_evidence_has_samples_from_before_the_twin_and_names_their_condition(war
     proof = ward.run(make_case(ward.mirror, "utility/admin", request)).proof
     assert values_in(proof) == [EARLY]
     assert "ask the owner for a proof" in str(proof.proven.overview)
-    print_condition(proof)
-    assert "sealed or confirmed" in capsys.readouterr().out
+    assert "sealed or confirmed" in "".join(condition_lines(proof))
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import click
 from google.protobuf.message import Message
 
 from twinledger.cli.shell.output import print_notes
-from twinledger.cli.shell.rendering import LABEL_STAYS, print_differences
+from twinledger.cli.shell.rendering import LABEL_STAYS, differences_text
 from twinledger.client import ApprovalPreview, LedgerError, Operation
 from twinledger.client.internal.reading import possible_notices, without_notices
 from twinledger.client.internal.writing import RECOUNT_NEEDED, from_message
@@ -93,7 +93,7 @@ def print_preview(preview: ApprovalPreview, *, full: bool, brief: bool = False) 
             is_only_owner = [it.key for it in differences] == ["owner"]  # as its operation says
             if differences and not (brief and is_only_owner):
                 click.echo(f"\nIt would change {printable(twin_name(twin_id))}:")
-                print_differences(differences, full=full)
+                click.echo(differences_text(differences, full=full))
         firings = without_notices(simulation.receipt)
         counts = Counter((it.rule, it.twin_id, it.failed, bool(it.related_id)) for it in firings)
         for (rule, twin_id, failed, is_part), count in counts.items():
