@@ -1,14 +1,24 @@
-"""The files with which data enters and leaves a ledger. Nothing here talks to a node.
+"""Imports and exports: the files with which data enters and leaves a ledger.
 
-A reader turns a file into the records of ``records``, and ``client/importing`` compares those with
-the ledger. No reader guesses: where a file has two meanings, it raises FILE_AMBIGUOUS and names the
-option that decides. Libraries beyond Python's own are imported only for the files that need them.
+A reader turns a file into ``records``, and ``importing/`` compares those with the ledger and sends
+what it lacks. No reader guesses: where a file has two meanings, it raises FILE_AMBIGUOUS and names
+the option that decides. Tables and archives are built in. Every other format is a plug-in.
 
-Read in this order: ``records``, ``sources`` (recognizes a file and picks its reader), ``formats``
-(the signatures), ``packages`` (opens zip, tar and gz within limits), ``tables/`` (CSV, spreadsheets
-and Parquet), ``graphs/`` (Azure Digital Twins, Ditto and AAS) and ``archive/`` (twinledger's own).
-``buildings/`` (IFC and Brick), ``epcis/`` and ``fhir/`` read the formats of industries.
-Then ``questions`` (what a reader asks), and in ``tables/``: ``inquiries`` (finds all of them) with
-``foresight``, ``first_rows`` (shown beside them) and ``siblings`` (answers within a package).
-``option_kinds`` says how the options for tables combine.
+Read in this order:
+
+* ``records``: what every reader yields.
+* ``sources`` picks a file's reader, by ``file_kinds`` and ``recognition``. ``packages`` opens zip,
+  tar and gz within limits.
+* ``formats``: the interface of a plug-in, which gets a ``source_file``. ``json_files`` and
+  ``properties`` serve those that read JSON.
+* ``tables/`` (CSV, spreadsheets and Parquet) and ``archive/`` (twinledger's own): the readers.
+  ``questions`` are what they ask, and ``option_kinds`` says how their options combine.
+* ``importing/``: `ledger.imports`.
+* ``exporting/``: `ledger.export`, with ``writers/``.
+
+The names for authors of formats are listed in ``__init__.pyi``.
 """
+
+from twinledger.client.stubs import lazy_names
+
+__all__, __getattr__ = lazy_names(globals())

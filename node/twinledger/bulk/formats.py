@@ -1,164 +1,97 @@
-"""Recognizes the format of a file by its content, and names the formats that are not read."""
+"""The interface of a format's plug-in: recognize, read and plan, export, and check an erasure.
+
+``docs/plugins.md`` shows a small one. Every import loads all formats, so a plug-in's module imports
+its libraries only in the methods that use them.
+"""
 
 import json
 import re
-from enum import Enum, auto
-from pathlib import Path
-from typing import Final, NamedTuple
+from collections.abc import Iterator, Sequence
+from functools import cache
+from typing import TYPE_CHECKING, ClassVar, Final
 
-from twinledger.bulk.packages import ZIP_STARTS, is_compressed, is_tar, open_zip
-from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.system.files.user_files import errors_naming
+from twinledger.bulk.records import Record, StandardEntry
+from twinledger.bulk.source_file import SourceFile
+from twinledger.client.content.guards import ContentGuard
+from twinledger.core.inputs.findings import findings
+from twinledger.core.ledger.errors import Code
+from twinledger.system.plugins import FORMATS, Plugins, load_plugins
+from twinledger.system.warning import warn
 
-COMPOUND_START: Final = b"\xd0\xcf\x11\xe0"
-_START_BYTES: Final = 8192
+if TYPE_CHECKING:
+    from twinledger.bulk.exporting.documents import DocumentExport
+    from twinledger.bulk.importing.plan import Choices
+    from twinledger.bulk.importing.standard import Standard
+    from twinledger.bulk.writers.writer import Output
 
-
-class Format(Enum):
-    """A format that may hold tables."""
-
-    TEXT = auto()
-    PARQUET = auto()
-    XLSX = auto()
-    XLS = auto()
-    ODS = auto()
-    FLAT_ODS = auto()
-    EXCEL_XML = auto()
-    HTML = auto()
-    COMPRESSED = auto()
-    """One file in gzip, bzip2 or xz."""
-    PACKAGE = auto()
-    """A zip or tar file."""
+_SIGNATURE_BYTES: Final = 8192
 
 
-class Unread(NamedTuple):
-    """A format from which no table is read, and what its user can do."""
+class Format(ContentGuard):
+    """A file format. A subclass needs a `title`, `read`, and a `signature` or `recognizes`.
 
-    what: str
-    advice: str = "export its data as CSV, xlsx or Parquet"
+    The name of its entry point is its name for `export --format`.
 
-    def error(self, name: str) -> LedgerError:
-        """Returns the refusal of a file."""
-        detail = f"{name} is {self.what}, which is not read as a table; {self.advice}"
-        return LedgerError(Code.FILE_UNREADABLE, detail)
-
-
-_UNPACK: Final = "unpack it first"
-_SAVE: Final = "save it as xlsx or CSV"
-_ASK: Final = "get the data as CSV or xlsx from the program that made it"
-_LIST: Final = "export a list of its parts as CSV or xlsx, and import that as a register"
-RDF_ADVICE: Final = "convert its classes to DTDL, and its individuals to CSV"
-_ALONE: Final = "import it on its own"
-IFC: Final = Unread("an IFC building model", _ALONE)
-TURTLE: Final = Unread("RDF in Turtle", f"{_ALONE} if it is Brick, or else {RDF_ADVICE}")
-_FHIR: Final = Unread("FHIR in JSON", _ALONE)
-_EPCIS: Final = Unread("EPCIS in JSON", _ALONE)
-OF_INDUSTRIES: Final = (IFC, TURTLE, _FHIR, _EPCIS)
-"""They have readers of their own."""
-_BY_BYTES: Final[dict[bytes, Format | Unread]] = {
-    COMPOUND_START + rb"|\x09\x08[\x04-\x14]\0": Format.XLS,
-    rb"PAR1.{0,3}[\0-\x1f\x7f-\xa0]": Format.PARQUET,
-    rb"\x09[\0\x02\x04][\x04\x06]\0": Unread("a spreadsheet of Excel 4 or older", _SAVE),
-    rb"7z\xbc\xaf": Unread("a 7z archive", _UNPACK),
-    rb"Rar!\x1a": Unread("a RAR archive", _UNPACK),
-    rb"\x28\xb5\x2f\xfd": Unread("compressed with zstd", _UNPACK),
-    rb"\x04\x22\x4d\x18": Unread("compressed with LZ4", _UNPACK),
-    rb"\x1f\x9d": Unread("compressed with Unix compress", _UNPACK),
-    rb"\s*%PDF-": Unread("a PDF document", _ASK),
-    rb"\{\\rtf": Unread("an RTF document", _ASK),
-    rb"\x89PNG": Unread("a PNG image", _ASK),
-    rb"\xff\xd8\xff": Unread("a JPEG image", _ASK),
-    rb"GIF8[79]a": Unread("a GIF image", _ASK),
-    rb"II\*\0|MM\0\*": Unread("a TIFF image", _ASK),
-    rb"BM.{4}\0{4}": Unread("a BMP image", _ASK),
-    rb"RIFF.{4}(WEBP|WAVE|AVI )|\0.{3}ftyp": Unread("an image, a sound or a video", _ASK),
-    rb"MATLAB \d\.\d MAT": Unread("a MATLAB file"),
-    rb"\x89HDF": Unread("HDF5 or NetCDF 4"),
-    rb"\x0e\x03\x13\x01": Unread("HDF4"),
-    rb"CDF[\x01\x02\x05]": Unread("NetCDF"),
-    rb"GRIB.{3}[\x01\x02]": Unread("GRIB"),
-    rb"SQLite format 3\0": Unread("an SQLite database"),
-    rb"\0\x01\0\0Standard (Jet|ACE)": Unread("an Access database"),
-    rb"[\x03\x30\x83].[\x01-\x0c][\x01-\x1f].{8}\0\0[^\n]{18}[A-Z]": Unread("a dBase table"),
-    rb'"TOB[123]"': Unread("Campbell's binary TOB1, TOB2 or TOB3", "convert it to TOA5"),
-    rb"TDS[mh].\0": Unread("a TDMS file of LabVIEW"),
-    rb"MDF {5}\d|UnFinMF ": Unread("an ASAM MDF measurement"),
-    rb"[\x0c\x0e].{7}\.FIT": Unread("a FIT recording"),
-    rb"ARROW1\0": Unread("an Arrow or Feather file"),
-    rb"Obj\x01": Unread("an Avro file"),
-    rb"\x93NUMPY": Unread("a NumPy array"),
-    rb"AC10\d\d\0": Unread("a DWG drawing", _LIST),
-    rb"\x7fELF|MZ\x90\0": Unread("a program", "name a file of data"),
-}
-_PROLOG: Final = r"(?:<\?[^>]*+>\s*+|(?><!--.*?-->)\s*+)*+"
-_BY_TEXT: Final[dict[str, Format | Unread]] = {
-    r"ISO-10303-21;.*FILE_SCHEMA[\s(]*'IFC": IFC,
-    r"(?=<).*<ifcXML": Unread("an IFC model in XML", "save it as .ifc"),
-    r"ISO-10303-21;": Unread("a STEP or IFC model", _LIST),
-    r"(?:#[^\n]*+\s*+)*+(@?prefix\s+[\w.-]*:\s*<|@base\s+<|<https?://[^\s>]+>\s+(<http|a\s))": (
-        TURTLE
-    ),
-    _PROLOG + r"<(\w+:)?Workbook\b[^>]*office:spreadsheet": Format.EXCEL_XML,
-    _PROLOG + r"<office:document\b[^>]*opendocument\.spreadsheet": Format.FLAT_ODS,
-    _PROLOG + r"<(!doctype\s+html|html|head|body|meta|style|table|div|h\d|br|center)[\s>]": (
-        Format.HTML
-    ),
-    _PROLOG + r"<(!doctype )?rdf:RDF": Unread("RDF in XML", RDF_ADVICE),
-    _PROLOG + r"<(\w+:)?EPCIS": Unread("EPCIS in XML", "convert it to EPCIS 2.0 in JSON"),
-    _PROLOG + r"<\w+\s[^>]*hl7\.org/fhir": Unread("FHIR in XML", "export it as JSON"),
-    _PROLOG + r"<UANodeSet": Unread("an OPC UA node set in XML", _LIST),
-    r"<\?xml|<!doctype|<[\w:]++[^>]*\sxmlns|<[\w:]++[^>]*+>\s*<\w[^>]*+>.*</": Unread("XML"),
-    r'(?=[{[]).*"resourceType"\s*:': _FHIR,
-    r'(?=[{[]).*("(epcisBody|eventTime)"\s*:|"EPCIS(Query)?Document"|epcis-context)': _EPCIS,
-    r'\{\s*"|\[\s*\{': Unread("JSON"),
-    r"MIME-Version:": Unread("a mail or a web archive (MHTML)", _SAVE),
-    r"ID;P[^\n]*\n[A-Z];[A-Z][^\n]*\n.*\nC;[XY]\d": Unread("a SYLK spreadsheet", _SAVE),
-    r"MSH\|\^~": Unread("an HL7 message"),
-    r"UNA:\+|UNB\+UNO": Unread("an EDIFACT message, such as MSCONS"),
-    r"version https://git-lfs": Unread("a pointer of Git LFS", "fetch the file with git lfs pull"),
-}
-_BY_MEMBER: Final[dict[str, Format | Unread]] = {
-    "xl/workbook.bin": Unread("a binary xlsb spreadsheet", _SAVE),
-    "word/document.xml": Unread("a Word document (docx)", _ASK),
-    "ppt/presentation.xml": Unread("a PowerPoint presentation (pptx)", _ASK),
-    "index/document.iwa": Unread("a document of Apple Numbers or Pages", _SAVE),
-    "encrypted-package": Unread("a document with a password", "save it without one"),
-    "aasx/aasx-origin": Unread("an AASX package", "import it on its own"),
-    "xl/workbook.xml": Format.XLSX,
-    "[content_types].xml": Format.XLSX,
-}
-
-
-def format_of(path: Path, name: str) -> Format | Unread:
-    """Returns the format of a file. Whatever has no other is taken for text.
-
-    Raises:
-        LedgerError: FILE_UNREADABLE or FILE_TOO_LARGE, as `open_zip` does.
+    Attributes:
+        title: What people call the format.
+        signature: A pattern for the start of its files' text, in which case does not matter. With
+            one, its files are also found in folders and packages.
+        options: The options of an import that only this format heeds, as fields of `Choices`.
+        library: The module and the extra that reading needs, if `client` lacks it.
+        can_export: Whether it has a `writer` or `export`.
+        suffix: The ending with which an export's name chooses this format, if any.
     """
-    with errors_naming(Path(name), Code.FILE_UNREADABLE), path.open("rb") as file:
-        start = file.read(_START_BYTES)
-    if start.startswith(ZIP_STARTS):
-        return _of_zip(path, name)
-    if is_tar(path, name):
-        return Format.PACKAGE
-    if is_compressed(start):
-        return Format.COMPRESSED
-    for signature, form in _BY_BYTES.items():
-        if re.match(signature, start, re.DOTALL):
-            return form
-    text = start.decode(json.detect_encoding(start), "replace").lstrip()
-    forms = (it for key, it in _BY_TEXT.items() if re.match(key, text, re.DOTALL | re.IGNORECASE))
-    return next(forms, Format.TEXT)
+
+    title: ClassVar[str]
+    signature: ClassVar[str] = ""
+    options: ClassVar[tuple[str, ...]] = ()
+    library: ClassVar[tuple[str, str] | None] = None
+    can_export: ClassVar[bool] = False
+    suffix: ClassVar[str] = ""
+
+    def has_signature(self, start: bytes) -> bool:
+        """Returns whether the first bytes of a file match `signature`."""
+        start = start[:_SIGNATURE_BYTES]
+        text = start.decode(json.detect_encoding(start), "replace").lstrip()
+        return bool(self.signature and re.match(self.signature, text, re.DOTALL | re.IGNORECASE))
+
+    def recognizes(self, file: SourceFile) -> bool:
+        """Returns whether a file is of this format. A file that two formats claim is refused."""
+        return self.has_signature(file.start)
+
+    def read(self, file: SourceFile) -> Iterator[Record]:
+        """Yields the twins, relationships and samples of a file that it has recognized."""
+        raise NotImplementedError
+
+    def plan(
+        self, entries: Sequence[StandardEntry], choices: "Choices", timeout_seconds: float | None
+    ) -> "Standard":
+        """Returns the planner of the `StandardEntry`s that `read` has yielded, if it yields any."""
+        raise NotImplementedError
+
+    def writer(self) -> "type[Output]":
+        """Returns a `Writer`, which is given the whole ledger. Without one, `export` is called."""
+        from twinledger.bulk.writers.writer import Output  # noqa: PLC0415 - only exports need it
+
+        return Output
+
+    async def export(self, export: "DocumentExport") -> None:
+        """Reads what it needs from the ledger, and writes the file."""
+        raise NotImplementedError
 
 
-def _of_zip(path: Path, name: str) -> Format | Unread:
-    with open_zip(path, name) as package:
-        names = set(package.namelist())
-        # Google Sheets has written the type only into the manifest.
-        typed = [each for each in ("mimetype", "META-INF/manifest.xml") if each in names]
-        if typed and "content.xml" in names:
-            with package.open(typed[0]) as stream:
-                is_sheet = b"spreadsheet" in stream.read(_START_BYTES)
-            return Format.ODS if is_sheet else Unread("an OpenDocument text or drawing", _ASK)
-        members = {each.lower().replace("\\", "/") for each in package.namelist()}
-    return next((it for member, it in _BY_MEMBER.items() if member in members), Format.PACKAGE)
+@cache
+def formats() -> Plugins[Format]:
+    """Returns the installed formats."""
+    return load_plugins(FORMATS, Format)
+
+
+def format_with_signature(start: bytes) -> Format | None:
+    """Returns a format whose signature the first bytes of a file have."""
+    return next((known for known in formats().loaded.values() if known.has_signature(start)), None)
+
+
+def warn_of_failed_formats() -> None:
+    """Names each format that failed to load, since its files are not recognized."""
+    failures = formats().failures.values()
+    warn(findings(Code.PLUGIN_FAILED, [failure.summary for failure in failures]), may_raise=False)

@@ -3,7 +3,7 @@
 import json
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
 from typing import Any, Final, TextIO
 
@@ -33,7 +33,7 @@ def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return entries
 
 
-class Dialect:
+class JsonReading:
     """How a format reads JSON. NaN and long numbers pass, since they spoil only their property.
 
     Attributes:
@@ -49,7 +49,7 @@ class Dialect:
         return "" if self._is_private else f" at {excerpt(text)}"
 
 
-_PLAIN: Final = Dialect()
+PLAIN: Final = JsonReading()
 
 
 def begins_like_json(start: bytes, name: str) -> bool:
@@ -59,7 +59,9 @@ def begins_like_json(start: bytes, name: str) -> bool:
     return is_named_so or _START.match(text) is not None
 
 
-def json_values(path: Path, name: str, dialect: Dialect = _PLAIN) -> Iterator[tuple[Position, Any]]:
+def json_values(
+    path: Path, name: str, reading: JsonReading = PLAIN
+) -> Generator[tuple[Position, Any]]:
     """Yields the outermost values of a file. If each is on one line, it holds one at a time.
 
     Raises:
@@ -70,15 +72,15 @@ def json_values(path: Path, name: str, dialect: Dialect = _PLAIN) -> Iterator[tu
             encoding = json.detect_encoding(file.read(4))
         with path.open(encoding=encoding) as stream:
             try:
-                yield from _values_of_stream(stream, name, dialect)
+                yield from _values_of_stream(stream, name, reading)
             except UnicodeDecodeError as error:
                 near = error.object[max(error.start - 12, 0) : error.start + 12].decode("latin-1")
-                detail = f"{name} is not {error.encoding.upper()}{dialect.near(near)}"
+                detail = f"{name} is not {error.encoding.upper()}{reading.near(near)}"
                 raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; save it as UTF-8") from None
 
 
 def _values_of_stream(
-    stream: TextIO, name: str, dialect: Dialect
+    stream: TextIO, name: str, reading: JsonReading
 ) -> Iterator[tuple[Position, Any]]:
     number, has_values = 0, False
     while line := stream.readline(DOCUMENT_CHARACTERS_MAX + 1):
@@ -87,17 +89,17 @@ def _values_of_stream(
         if not (text := line.strip(_BLANK)):
             continue
         try:
-            value, end = dialect.decode(text)
+            value, end = reading.decode(text)
         except ValueError, RecursionError:
             value, end = None, 0
         if end == len(text):
             yield Position(name, number), value
         elif has_values:
-            yield from values_of_text(line, Position(name, number), dialect)
+            yield from values_of_text(line, Position(name, number), reading)
         else:
             line += stream.read(DOCUMENT_CHARACTERS_MAX + 1 - len(line))
             check_size(len(line), name)
-            yield from values_of_text(line, Position(name, number), dialect)
+            yield from values_of_text(line, Position(name, number), reading)
         has_values = True
 
 
@@ -110,7 +112,7 @@ def check_size(size: int, name: str) -> None:
 
 
 def values_of_text(
-    text: str, start: Position, dialect: Dialect = _PLAIN
+    text: str, start: Position, reading: JsonReading = PLAIN
 ) -> Iterator[tuple[Position, Any]]:
     """Yields the values that follow each other in a text, or raises FILE_UNREADABLE."""
     position, counted, index = start, 0, 0
@@ -118,16 +120,16 @@ def values_of_text(
         position = position._replace(line=position.line + text.count("\n", counted, index))
         counted = index
         try:
-            value, index = dialect.decode(text, index)
+            value, index = reading.decode(text, index)
         except (ValueError, RecursionError) as error:
-            where, problem = _fault(error, start, position, dialect)
+            where, problem = _fault(error, start, position, reading)
             fields = {"problem": problem}
             raise LedgerError(Code.FILE_UNREADABLE, f"{where}: {problem}", fields=fields) from None
         yield position, value
 
 
 def _fault(
-    error: Exception, start: Position, position: Position, dialect: Dialect
+    error: Exception, start: Position, position: Position, reading: JsonReading
 ) -> tuple[Position, str]:
     if isinstance(error, _RepeatedKeyError):
         return position, f"in the JSON from here, an object has {excerpt(error.args[0])} twice"
@@ -140,4 +142,4 @@ def _fault(
     if not rest or (error.msg.startswith("Unterminated") and "\n" not in rest):
         return start._replace(line=line), "the JSON ends early, so it is truncated"
     reason = error.msg.removesuffix(" at").lower()
-    return start._replace(line=line), f"the JSON is broken{dialect.near(rest)} ({reason})"
+    return start._replace(line=line), f"the JSON is broken{reading.near(rest)} ({reason})"

@@ -3,8 +3,9 @@
 Ids and paths are the file's own names. The import escapes them (``ledger.escapes``).
 """
 
+import json
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum, auto
 from pathlib import Path
@@ -52,6 +53,11 @@ class ModelDocument(NamedTuple):
 
     name: str
     content: bytes
+
+
+def model_document(name: str, content: Any) -> ModelDocument:
+    """Returns parsed DTDL as a document again."""
+    return ModelDocument(name, json.dumps(content, separators=(",", ":")).encode())
 
 
 Units: TypeAlias = "str | Mapping[str | int, Units]"
@@ -339,6 +345,8 @@ class Note(NamedTuple):
     text: str
     is_routine: bool = False
     """Whether it only shows a row, or says that the file is plain CSV."""
+    is_personal: bool = False
+    """Whether the file is about people, so that even its name may be personal data."""
 
 
 class Item(StrEnum):
@@ -407,12 +415,23 @@ class Design(NamedTuple):
 
     Attributes:
         file: What messages call the file, as in the positions of its entries.
-        top: The first segment of all paths that the reader fills, such as "ifc".
-        path: Where the file is while it is read. `sources` fills it in.
+        top: The first segment of all paths that the reader fills.
+        attachment_name: The name under which the file is attached to its design.
+        suffixes: The endings of such files, which are no part of a design's name.
+        digests: The paths whose values are digests, each with the word for a change of it.
+        may_be_cut_short: Whether such a file has no end mark that would show it to be whole.
+        placeholder_of: For a format whose ids come from namespaces that people choose, it returns
+            an element's namespace if any building could have that, and else an empty text.
+        path: Where the file is while it is read. The import fills it in.
     """
 
     file: str
     top: str
+    attachment_name: str
+    suffixes: tuple[str, ...]
+    digests: Mapping[str, str] = {}
+    may_be_cut_short: bool = False
+    placeholder_of: Callable[[TwinEntry], str] | None = None
     path: Path = Path()
 
     @property
@@ -422,15 +441,15 @@ class Design(NamedTuple):
 
 
 class StandardEntry(NamedTuple):
-    """An EPCIS event or a FHIR resource. Which records it makes depends on the ledger.
+    """An entry, such as an event, whose records depend on the ledger. Its format plans it.
 
     Attributes:
-        standard: "EPCIS" or "FHIR".
+        format: The name of its format's entry point.
         position: Where it stands.
-        content: What the reader of that standard made of it.
+        content: What the reader made of it.
     """
 
-    standard: str
+    format: str
     position: Position
     content: Any
 

@@ -8,10 +8,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, TypeAlias
 
 from twinledger.bulk.archive.reading import is_archive, read_archive
-from twinledger.bulk.formats import IFC, TURTLE, Format, format_of
+from twinledger.bulk.file_kinds import FileKind, kind_of_file
+from twinledger.bulk.formats import format_with_signature
 from twinledger.bulk.packages import Scratch, files_in, is_tar
-from twinledger.bulk.recognition import read_graph
-from twinledger.bulk.records import Design, Loss, ModelDocument, Note, Record
+from twinledger.bulk.recognition import read_recognized
+from twinledger.bulk.records import Loss, ModelDocument, Note, Record
 from twinledger.bulk.tables.mapping import ALL_SHEETS, TableMapping
 from twinledger.bulk.tables.reading import read_arrow, read_table
 from twinledger.bulk.temporary import TemporaryFolder, delete_abandoned
@@ -28,11 +29,8 @@ from twinledger.system.files.user_files import (
 if TYPE_CHECKING:
     from twinledger.bulk.tables import exported, members
     from twinledger.client.dtdl import parser
-    from twinledger.plugins.buildings import brick, ifc
 else:
     parser = deferred("twinledger.client.dtdl.parser")
-    brick = deferred("twinledger.plugins.buildings.brick")
-    ifc = deferred("twinledger.plugins.buildings.ifc")
     exported = deferred("twinledger.bulk.tables.exported")
     members = deferred("twinledger.bulk.tables.members")
 
@@ -92,19 +90,16 @@ def _copied(stream: BinaryIO) -> Iterator[Path]:
 def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
     if is_archive(path):
         return read_archive(path, name)
-    form = format_of(path, name)
-    if form in (IFC, TURTLE):
-        model = (ifc.read_ifc if form is IFC else brick.read_brick)(path, name)
-        return (it._replace(path=path) if isinstance(it, Design) else it for it in model)
-    if form is Format.COMPRESSED or (form is Format.PACKAGE and mapping.table):
+    form = kind_of_file(path, name)
+    if form is FileKind.COMPRESSED or (form is FileKind.PACKAGE and mapping.table):
         return _read_members(path, name, mapping)
     sheet = None if mapping.sheet == ALL_SHEETS else mapping.sheet
-    if form is Format.XLSX and (records := exported.read_exported(path, name, sheet)):
+    if form is FileKind.XLSX and (records := exported.read_exported(path, name, sheet)):
         return records
-    is_tar_file = form is Format.PACKAGE and is_tar(path, name)  # it begins with any file's name
-    if not is_tar_file and (records := read_graph(path, name, sheet)) is not None:
+    is_tar_file = form is FileKind.PACKAGE and is_tar(path, name)  # it begins with any file's name
+    if not is_tar_file and (records := read_recognized(path, name, sheet)) is not None:
         return records
-    return (_read_package if form is Format.PACKAGE else read_table)(path, name, mapping)
+    return (_read_package if form is FileKind.PACKAGE else read_table)(path, name, mapping)
 
 
 def _read_folder(path: Path, mapping: TableMapping) -> Iterator[Record]:
@@ -138,9 +133,9 @@ def _read_package(path: Path, name: str, mapping: TableMapping) -> Iterator[Reco
 def _are_metadata(documents: Iterable[bytes], mapping: TableMapping) -> bool:
     """Broken JSON may be meant as DTDL, but not if it names no model and tables are expected."""
     documents = [*documents]
-    are_events = any(b"epcis" in each for each in documents)  # a long one was not read to its end
+    has_format = any(map(format_with_signature, documents))  # a long one was not read to its end
     names_a_model = any(b"dtmi:" in each.replace(b"\0", b"") for each in documents)  # also UTF-16
-    return (bool(mapping.given()) or are_events) and not names_a_model
+    return (bool(mapping.given()) or has_format) and not names_a_model
 
 
 def _read_members(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from twinledger.bulk import records
-from twinledger.bulk.recognition import read_graph
+from twinledger.bulk.recognition import read_recognized
 from twinledger.core.ledger.errors import Code, LedgerError
 
 REAL = Path(__file__).resolve().parents[4] / "shared" / "data" / "real"
@@ -17,7 +17,7 @@ needs_real_files = pytest.mark.skipif(not REAL.exists(), reason=f"{REAL} is abse
 
 class Graph:
     def __init__(self, path: Path) -> None:
-        self.records = list(read_graph(path, path.name))
+        self.records = list(read_recognized(path, path.name))
         self.entries = self._all(records.TwinEntry)
         self.twins = {each.id: (each.model, each.reported) for each in self.entries}
         self.relationships = [each[1:4] for each in self._all(records.RelationshipEntry)]

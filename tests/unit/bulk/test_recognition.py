@@ -9,8 +9,7 @@ import pytest
 from tests.support.bulk.graphs import Graph, error_of, lines, saved
 from tests.support.twins.dtdl import interface
 from twinledger.bulk import json_files as documents
-from twinledger.bulk import recognition
-from twinledger.bulk.recognition import read_graph
+from twinledger.bulk.recognition import read_recognized
 from twinledger.core.ledger.errors import Code
 
 THINGS = [{"thingId": f"a:{n}", "attributes": {"room": "Küche"}} for n in (1, 2)]
@@ -21,15 +20,15 @@ PRETTY = json.dumps(THINGS, indent=2, ensure_ascii=False)
     "text", ["", "time,flow\n", "[Time];[Flow]\n", "{3F2504E0-4F89},1\n", b"PAR1\xff\x00"]
 )
 def test_a_table_is_left_to_its_own_reader(tmp_path: Path, text: str | bytes):
-    assert read_graph(saved(tmp_path, text), "table.csv") is None
+    assert read_recognized(saved(tmp_path, text), "table.csv") is None
 
 
 def test_an_ordinary_workbook_is_not_parsed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     book = openpyxl.Workbook()
     book.active.append(["ModelID", "ID"])
     book.save(tmp_path / "a.xlsx")
-    monkeypatch.delattr(recognition, "sheets")
-    assert read_graph(tmp_path / "a.xlsx", "a.xlsx") is None
+    monkeypatch.delattr("twinledger.bulk.tables.workbooks.sheets.sheet_rows")
+    assert read_recognized(tmp_path / "a.xlsx", "a.xlsx") is None
 
 
 @pytest.mark.parametrize(
@@ -69,7 +68,7 @@ def test_dtdl_is_passed_on_as_a_document(tmp_path: Path):
         (PRETTY.encode("cp1252"), "save it as UTF-8"),
         ("[" * 100_000, "nested"),
         ('{"thingId": ' + "9" * 5_000 + "}", "thousands of digits"),
-        ({"name": "package"}, "The known ones are DTDL, Azure"),
+        ({"name": "package"}, "The known ones are DTDL, AAS, Azure"),
         ([], "without any entries"),
         (lines({"operation": "create", "twin": "a"}), "`twinledger tx submit"),
         (b"PK\x03\x04 and no more", "truncated or damaged"),

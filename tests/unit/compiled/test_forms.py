@@ -103,7 +103,7 @@ def report(installed: Path, **settings: str) -> str:
 
 def test_the_library_runs_only_for_the_sources_that_it_was_built_from(installed: Path):
     assert report(installed) == "compiled builtin_function_or_method 02"
-    with (installed / "ledger" / "limits.py").open("a") as not_itself_compiled:
+    with (installed / "core" / "ledger" / "limits.py").open("a") as not_itself_compiled:
         not_itself_compiled.write("\n")
     assert report(installed).endswith("changed after compiling) function 02")
 

@@ -32,7 +32,6 @@ PROVENANCE: Final = (
 _NOT_CARRIED: Final = "an export does not carry them"
 _ONLY_ON_REQUEST: Final = "an archive with --private has those that you may read"
 _NO_PLACE: Final = "this format has no place for them"
-_NOT_FOR_AZURE: Final = "Azure Digital Twins would refuse them"
 _PRUNED: Final = "no node that answered has their blocks"
 _HIDDEN: Final = "export as an admin or auditor to get all"
 _TWINS: Final = "this counts the twins"
@@ -97,11 +96,6 @@ class Omission(Reason):
     UNFIT_PRIVATE_SERIES = "private series", _NO_PLACE
     UNFIT_HISTORIES = "histories of twins", _NO_PLACE
     DESIRED_VALUES = "desired values", _NO_PLACE
-    UNMODELLED_TWINS = "twins without a DTDL model", _NOT_FOR_AZURE
-    RETIRED_TWINS = "retired twins", "in Azure Digital Twins they would pass for active ones"
-    LARGE_TWINS = "twins of more than 32 KB", _NOT_FOR_AZURE
-    UNFIT_VALUES = "values with a text of more than 4 KB or a time beyond 9999", _NOT_FOR_AZURE
-    COMPONENT_RELATIONSHIPS = "relationships of components", _NOT_FOR_AZURE
     LONG_CELLS = "values of more than 32,767 characters", "no cell holds them; theirs says so"
     LONG_INTEGERS = "number formats of integers with over 15 digits", "they are exact, as text"
 

@@ -1,4 +1,4 @@
-"""The arguments of the exports of EPCIS and FHIR, which choose for themselves what they read."""
+"""The arguments of an export whose format chooses for itself what it reads."""
 
 from typing import NamedTuple
 

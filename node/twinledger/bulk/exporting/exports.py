@@ -25,6 +25,7 @@ from twinledger.bulk.exporting.spool import (
     SpooledTwin,
     open_spool,
 )
+from twinledger.bulk.formats import warn_of_failed_formats
 from twinledger.bulk.writers.destination import Destination
 from twinledger.bulk.writers.writer import ExportedRelationship, ExportedTwin, Writer
 from twinledger.client.connection.session import Session
@@ -38,11 +39,8 @@ from twinledger.core.ledger.content.reference import is_file
 from twinledger.core.twins.access_rules import AnyRule, Effect, FleetRule, Permission, SignOff
 from twinledger.core.twins.fleets import fleet_name
 from twinledger.core.twins.models.records import CHECKED_PREFIX
-from twinledger.plugins.epcis.exporting import write_epcis
-from twinledger.plugins.fhir.exporting import write_fhir
 
 _WRITING: Final = "Writing the file"
-_DOCUMENTS: Final = {"epcis": write_epcis, "fhir": write_fhir}
 
 
 async def export(
@@ -61,6 +59,7 @@ async def export(
     progress: ExportProgress | None = None,
 ) -> Export:
     """Does what `Ledger.export` describes."""
+    warn_of_failed_formats()
     destination = Destination(path, format_name, force=force)
     if samples is None:
         samples = destination.format == "archive"
@@ -87,10 +86,10 @@ async def export(
                     await work.write_private_samples(is_wanted=samples and private, may_write=True)
                 await work.write_histories(is_wanted=history)
                 await work.finish()
-        else:
+        elif destination.plugin is not None:
             suffix, report = path.suffix.lower(), progress or (lambda *_: None)
-            write = _DOCUMENTS[destination.format]
-            await write(DocumentExport(session, reads, past, writer, suffix, report))
+            document = DocumentExport(session, reads, past, writer, suffix, report)
+            await destination.plugin.export(document)
     return Export(
         path=path,
         format=destination.format,

@@ -13,6 +13,7 @@ from operator import add
 from pathlib import Path
 from typing import Final
 
+from twinledger.bulk.formats import Format, formats, warn_of_failed_formats
 from twinledger.bulk.importing.corrections import PlannedCorrections
 from twinledger.bulk.importing.delivery import (
     Delivery,
@@ -48,15 +49,14 @@ from twinledger.client.sending.consent import consenting
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import printable
-from twinledger.plugins.epcis.importing.steps import EpcisImport
-from twinledger.plugins.fhir.importing.steps import FhirImport
 from twinledger.system.warning import redirected, warn
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 _REPORT_SECONDS: Final = 0.1
 _WARNINGS_MAX: Final = 3
 _MORE: Final = Finding("MORE_FINDINGS", "Further warnings of this kind are left out.")
-_STANDARDS: Final[Mapping[str, type[Standard]]] = {"EPCIS": EpcisImport, "FHIR": FhirImport}
+_FORMAT_OPTIONS: Final = {"parties": "--party", "source": "--source"}
+"""The fields of `Choices` that only some formats heed, each with its option."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +79,7 @@ class Importer:
         choices: Choices,
     ) -> ImportPlan:
         """See `Imports.plan`."""
+        warn_of_failed_formats()
         saved = TableMapping.load(Path(mapping_file)) if mapping_file else TableMapping()
         mapping = saved.merged(TableMapping.of(options))
         staging = await self._read(sources, mapping.given() | choices._asdict())
@@ -138,12 +139,9 @@ class Importer:
         )
 
     def _standard(self, staging: Staging, choices: Choices) -> Standard | None:
-        if not (entries := staging.standard_entries):
-            return None
-        name = entries[0].standard
-        if staging.item_count > len(entries) or any(it.standard != name for it in entries):
-            raise LedgerError(Code.BAD_REQUEST, f"import files of {name} without other formats")
-        return _STANDARDS[name](entries, choices, self.timeout_seconds)
+        planning = _planning_format(staging)
+        entries = staging.standard_entries
+        return planning.plan(entries, choices, self.timeout_seconds) if planning else None
 
     async def _is_outdated(self, work: Work) -> bool:
         """Returns whether a twin has changed since it was compared, as while a user reads a plan.
@@ -290,15 +288,32 @@ def _consent_of(request: Request) -> AbstractContextManager[None]:
     )
 
 
+def _planning_format(staging: Staging) -> Format | None:
+    """Returns the format that plans the entries itself. Raises BAD_REQUEST if there are others."""
+    if not (entries := staging.standard_entries):
+        return None
+    name = entries[0].format
+    planning = formats().loaded[name]
+    if staging.item_count > len(entries) or any(entry.format != name for entry in entries):
+        detail = f"import files of {planning.title} without other formats"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return planning
+
+
 def _check_options(staging: Staging, choices: Choices) -> None:
     """Raises BAD_REQUEST for an option that no file would heed."""
     if (choices.design or choices.attach_for) and not staging.designs:
-        raise LedgerError(Code.BAD_REQUEST, "--design and --attach-for need an IFC or Brick file")
-    standard = next((each.standard for each in staging.standard_entries), "")
-    if choices.parties and staging.item_count and standard != "EPCIS":
-        raise LedgerError(Code.BAD_REQUEST, "--party needs an EPCIS file")
-    if choices.source and staging.item_count and standard != "FHIR":
-        raise LedgerError(Code.BAD_REQUEST, "--source needs a FHIR file")
+        detail = f"--design and --attach-for need a file of {_formats_with('design')}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    heeded = planning.options if (planning := _planning_format(staging)) else ()
+    for field, option in _FORMAT_OPTIONS.items():
+        if getattr(choices, field) and staging.item_count and field not in heeded:
+            raise LedgerError(Code.BAD_REQUEST, f"{option} needs a file of {_formats_with(field)}")
+
+
+def _formats_with(option: str) -> str:
+    installed = formats().loaded.values()
+    return " or ".join(known.title for known in installed if option in known.options)
 
 
 def _work_of(plan: ImportPlan) -> Work:

@@ -278,7 +278,7 @@ class ImportPlan:
         merged: The repeats, which become one with an earlier row.
         left_out: The rows that are left out and stop nothing, such as footers.
         shortened: The names that do not fit, and what the ledger calls each.
-        revisions: How each IFC or Brick file changes its design.
+        revisions: How each building model changes its design.
         answers: The ways past its refusals and conflicts, first those that keep the most data.
     """
 
@@ -304,6 +304,11 @@ class ImportPlan:
     shortened: Mapping[str, str] = field(default_factory=dict)
     answers: tuple[FileAnswer, ...] = ()
     revisions: tuple[DesignRevision, ...] = ()
+
+    @property
+    def has_personal_files(self) -> bool:
+        """Whether the files are about people, so that even their names may be personal data."""
+        return self._work is not None and self._work.request.staging.is_personal
 
     def check(self) -> None:
         """Raises what `Imports.run` would raise before it sends anything.

@@ -83,7 +83,7 @@ class Request:
     Attributes:
         model: The model of the twins that only samples name.
         labels: The types that stand for no model, whatever their names; `*` for all.
-        standard: The entries of EPCIS or FHIR. `staging` then has only the readers' remarks.
+        standard: The planner of a format's own entries. `staging` then has only remarks.
     """
 
     staging: Staging

@@ -120,6 +120,8 @@ class Staging:
         documents: The DTDL documents, by name.
         designs: The building models, by file.
         versions: The version of each of those files.
+        digests: Their paths that hold digests, each with the word for a change of it.
+        is_personal: Whether a file is about people.
         copies: Where their files are kept, if they are to be attached.
         standard_entries: The entries that a `Standard` turns into records.
         twins: The entries of each twin. A twin may stand in several rows or files.
@@ -156,6 +158,8 @@ class Staging:
         self.spool: Spool = Spool()
         self.documents: dict[str, bytes] = {}
         self.designs: dict[str, Design] = {}
+        self.digests: dict[str, str] = {}
+        self.is_personal = False
         self.versions: dict[str, Version] = {}
         self.copies: TemporaryFolder | None = None
         self.standard_entries: list[StandardEntry] = []
@@ -263,6 +267,7 @@ class Staging:
                 self.gaps += number
                 self.accounts.add(Item.READINGS, Fate.GAPS, number)
             case Note(text):
+                self.is_personal |= record.is_personal
                 self.notes[text if len(self.notes) < _NOTES_MAX else "..."] = None
 
     def _check_size(self) -> None:
@@ -280,6 +285,7 @@ class Staging:
                 copy.parent.mkdir(exist_ok=True)
                 design = design._replace(path=shutil.copyfile(design.path, copy))
         self.designs[design.file] = design
+        self.digests.update(design.digests)
 
     def _add_earlier_models(self, record: EarlierModels) -> None:
         known = self.earlier_models.get(key := (record.twin, record.series))

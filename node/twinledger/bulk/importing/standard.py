@@ -1,7 +1,7 @@
-"""The part of an import that is particular to EPCIS or FHIR.
+"""The part of an import that a format plans itself, such as one of events or medical records.
 
-What an event or a resource means depends on the ledger: on earlier events, or on a patient's
-pseudonym. So these entries become records only when they are compared, and again each time.
+What such an entry means depends on the ledger: on earlier events, or on a patient's pseudonym. So
+the entries become records only when they are compared, and again each time.
 """
 
 from abc import ABC, abstractmethod

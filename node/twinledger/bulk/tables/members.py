@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Final, NamedTuple
 
-from twinledger.bulk.formats import OF_INDUSTRIES, Format, Unread, format_of
+from twinledger.bulk.file_kinds import FileKind, Unread, kind_of_file
 from twinledger.bulk.packages import MEMBERS_MAX, Scratch, open_zip
 from twinledger.bulk.records import Loss, Record
 from twinledger.bulk.tables.combining import Combination, check_only_one
@@ -35,7 +35,7 @@ class Member(NamedTuple):
 
     name: str
     path: Path
-    format: Format | Unread
+    format: FileKind | Unread
 
 
 class Members:
@@ -77,7 +77,7 @@ class Members:
     ) -> Iterator[Record]:
         """Yields the records of all tables. Raises FILE_AMBIGUOUS if sensors might be mixed."""
         readers = {it.name: partial(read, it.path, self.name_of(it.name)) for it in self.tables}
-        if all(each.format in OF_INDUSTRIES for each in self.tables):
+        if all(map(_has_plugin, self.tables)):
             for reader in readers.values():
                 yield from reader(self.mapping)
         else:
@@ -113,16 +113,16 @@ class Members:
         if depth > _DEPTH_MAX:
             detail = f"{name} is packed more than the limit of {_DEPTH_MAX} times; unpack it first"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
-        form = format_of(path, name)
-        if form is Format.COMPRESSED:
+        form = kind_of_file(path, name)
+        if form is FileKind.COMPRESSED:
             yield from self._unpacked(self._scratch.decompress(path, name), member, depth + 1)
-        elif form is Format.PACKAGE:
+        elif form is FileKind.PACKAGE:
             with closing(self._scratch.unpack(path, name)) as files:
                 copies = [(str(PurePosixPath(member, it)), copy) for it, copy in files]
             for inner, copy in copies:
                 yield from self._unpacked(copy, inner, depth + 1)
         else:
-            if form in (Format.XLSX, Format.ODS):
+            if form in (FileKind.XLSX, FileKind.ODS):
                 with open_zip(path, name) as package:
                     self._scratch.count(sum(each.file_size for each in package.infolist()))
             yield Member(member, path, form)
@@ -141,10 +141,8 @@ class Members:
             detail = f"{self._name} holds an archive of twinledger; import that on its own"
             raise LedgerError(Code.FILE_UNREADABLE, f"{detail}, as the export wrote it")
         others = (it for it in self.tables if not isinstance(it.format, Unread))
-        if any(it.format in OF_INDUSTRIES for it in self.tables) and all(
-            map(self._describes, others)
-        ):
-            self._keep(lambda it: it.format in OF_INDUSTRIES, "have another format")
+        if any(map(_has_plugin, self.tables)) and all(map(self._describes, others)):
+            self._keep(_has_plugin, "have another format")
             return
         if len(names) > 1 and all(isinstance(each.format, Unread) for each in self.tables):
             detail = f"{self._name} has no tables and no DTDL files, only"
@@ -178,9 +176,9 @@ class Members:
         self._left_out.setdefault(cause, []).append(argument(member))
 
     def _holds_data(self, member: Member) -> bool:
-        if member.format is Format.PARQUET:
+        if member.format is FileKind.PARQUET:
             return True
-        if member.format is not Format.TEXT:
+        if member.format is not FileKind.TEXT:
             return has_sheet_of_data(member.path, self.name_of(member.name), self.mapping)
         key, given = self.mapping.id or self.mapping.source_column, self.mapping.separator or ""
         if key and (given or not re.fullmatch(r"[\w .#/-]+", key, re.ASCII)):
@@ -193,7 +191,7 @@ class Members:
             return True
         if not (name.endswith(_NO_TABLES) or is_description(name)):
             return False
-        if member.format is Format.TEXT:
+        if member.format is FileKind.TEXT:
             return not is_log(self._first_rows(member))
         return not self._holds_data(member)
 
@@ -205,6 +203,10 @@ class Members:
         for line in text.splitlines():
             cells = re.split(re.escape(given) if len(given) == 1 else "[,;|\t]", line)
             yield cells if key or cells[1:] else line.split()
+
+
+def _has_plugin(member: Member) -> bool:
+    return isinstance(member.format, Unread) and member.format.has_plugin
 
 
 def _label(member: Member) -> str:

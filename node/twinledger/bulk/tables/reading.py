@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from twinledger.bulk.formats import Format, Unread, format_of
+from twinledger.bulk.file_kinds import FileKind, Unread, kind_of_file
 from twinledger.bulk.packages import Scratch
 from twinledger.bulk.records import KEPT_COLUMNS, PRIVATE_COLUMNS, Note, Record
 from twinledger.bulk.tables.asking.first_rows import showing_lines, showing_rows
@@ -38,7 +38,12 @@ else:
     sheets = deferred("twinledger.bulk.tables.workbooks.sheets")
 
 
-_WORKBOOKS: Final = {*Format} - {Format.TEXT, Format.PARQUET, Format.COMPRESSED, Format.PACKAGE}
+_WORKBOOKS: Final = {*FileKind} - {
+    FileKind.TEXT,
+    FileKind.PARQUET,
+    FileKind.COMPRESSED,
+    FileKind.PACKAGE,
+}
 
 
 def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
@@ -49,7 +54,7 @@ def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
     Raises:
         LedgerError: FILE_AMBIGUOUS, FILE_UNREADABLE, FILE_TOO_LARGE, or BAD_REQUEST for an option.
     """
-    if mapping.sheet == ALL_SHEETS and format_of(path, name) in _WORKBOOKS:
+    if mapping.sheet == ALL_SHEETS and kind_of_file(path, name) in _WORKBOOKS:
         return _read_sheets(path, name, mapping)
     return _read(partial(open_table, path, name, offers_all=True), path, name, mapping)
 
@@ -88,17 +93,17 @@ def read_arrow(table: "pa.Table", name: str, mapping: TableMapping) -> Iterator[
 def open_table(path: Path, name: str, mapping: TableMapping, *, offers_all: bool = False) -> Table:
     """Opens a file in the format that its first bytes show, or raises as `read_table` does."""
     with errors_naming(Path(name), Code.FILE_UNREADABLE):
-        form = format_of(path, name)
+        form = kind_of_file(path, name)
         if isinstance(form, Unread):
             raise form.error(name)
-        if form in (Format.COMPRESSED, Format.PACKAGE):
+        if form in (FileKind.COMPRESSED, FileKind.PACKAGE):
             return _open_packed(path, name, mapping)
-        if form is Format.PARQUET:
+        if form is FileKind.PARQUET:
             with needing_extra("exchange"):
                 from twinledger.bulk.tables.parquet import open_parquet  # noqa: PLC0415
 
             return open_parquet(path, name)
-        if form is Format.TEXT:
+        if form is FileKind.TEXT:
             return open_text(path, name, mapping)
         return sheets.open_sheet(path, name, mapping, offers_all=offers_all)
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.bulk.archive.manifest import Source
+from twinledger.bulk.formats import Format, formats
 from twinledger.bulk.temporary import TemporaryFolder, delete_abandoned
 from twinledger.bulk.writers.archive import ArchiveWriter
 from twinledger.bulk.writers.csv_files import FOLDER_FILES, CsvFileWriter, CsvFolderWriter
@@ -14,20 +15,25 @@ from twinledger.bulk.writers.workbook import WorkbookWriter
 from twinledger.bulk.writers.writer import Output
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import excerpt
-from twinledger.plugins.graphs.azure_writer import AzureWriter
 from twinledger.system.files import platform
 from twinledger.system.files.user_files import errors_naming
 
-_FORMATS: Final[dict[str, tuple[str, type[Output]]]] = {
-    "archive": (".zip", ArchiveWriter),
-    "azure": (".ndjson", AzureWriter),
-    "xlsx": (".xlsx", WorkbookWriter),
-    "csv": (".csv", CsvFileWriter),
-    "epcis": ("", Output),  # their endings would not tell them from other JSON
-    "fhir": ("", Output),
+_OWN_WRITERS: Final[dict[str, type[Output]]] = {
+    "archive": ArchiveWriter,
+    "xlsx": WorkbookWriter,
+    "csv": CsvFileWriter,
 }
+_OWN_SUFFIXES: Final = {".zip": "archive", ".xlsx": "xlsx", ".csv": "csv"}
 _SCRATCH: Final = ".export-"
-FORMAT_NAMES: Final = tuple(_FORMATS)
+
+
+def format_names() -> list[str]:
+    """Returns the formats of exports. A plug-in that failed to load may be one, so it counts."""
+    return [*_OWN_WRITERS, *_exporting_plugins(), *formats().failures]
+
+
+def _exporting_plugins() -> dict[str, Format]:
+    return {name: known for name, known in formats().loaded.items() if known.can_export}
 
 
 class Destination:
@@ -35,16 +41,18 @@ class Destination:
 
     Attributes:
         path: Its name.
-        format: One of `FORMAT_NAMES`.
+        format: One of `format_names`.
+        plugin: The plug-in of that format; None for archives and tables.
     """
 
     def __init__(self, path: Path, format_name: str, *, force: bool) -> None:
         """Raises BAD_REQUEST if the format is unclear, and EXPORT_FAILED if the name is in use."""
         self.path = path
         self.format = format_name or _format_of(path)
-        if self.format not in _FORMATS:
-            detail = f"{excerpt(self.format)} is no format; there are {', '.join(_FORMATS)}"
+        if self.format not in format_names():
+            detail = f"{excerpt(self.format)} is no format; there are {', '.join(format_names())}"
             raise LedgerError(Code.BAD_REQUEST, detail)
+        self.plugin = None if self.format in _OWN_WRITERS else formats().named(self.format)
         self._is_folder = self.format == "csv" and path.suffix.lower() != ".csv"
         self._force = force
         with errors_naming(path, Code.EXPORT_FAILED):
@@ -57,7 +65,10 @@ class Destination:
         Raises:
             LedgerError: EXPORT_FAILED for any error of the disk, also inside the `with`.
         """
-        kind = CsvFolderWriter if self._is_folder else _FORMATS[self.format][1]
+        if self.plugin is not None:
+            kind = self.plugin.writer()
+        else:
+            kind = CsvFolderWriter if self._is_folder else _OWN_WRITERS[self.format]
         delete_abandoned(self.path.parent, _SCRATCH)
         with (
             errors_naming(self.path, Code.EXPORT_FAILED),
@@ -127,9 +138,12 @@ class Destination:
 
 
 def _format_of(path: Path) -> str:
-    for name, (suffix, _) in _FORMATS.items():
-        if path.suffix.lower() == suffix != "":
-            return name
-    suffixes = ", ".join(suffix for suffix, _ in _FORMATS.values() if suffix)
+    of_plugins = {
+        known.suffix: name for name, known in _exporting_plugins().items() if known.suffix
+    }
+    by_suffix = of_plugins | _OWN_SUFFIXES
+    if name := by_suffix.get(path.suffix.lower()):
+        return name
+    suffixes = ", ".join(sorted(by_suffix))
     detail = f"the name {path} does not tell the format; end it in {suffixes}, or add --format"
     raise LedgerError(Code.BAD_REQUEST, detail)

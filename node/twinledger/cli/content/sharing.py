@@ -22,12 +22,17 @@ from twinledger.client import (
     Simulation,
     TransactionReceipt,
 )
-from twinledger.client.internal.writing import audience, selected, sharing, unsharing
+from twinledger.client.internal.writing import (
+    audience,
+    declaring_checked,
+    selected,
+    sharing,
+    unsharing,
+)
 from twinledger.core.inputs.findings import findings
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.escapes import escape_path
 from twinledger.core.twins.state_keys import series_leaf_key
-from twinledger.plugins.fhir.stored.guards import declaring_checked
 
 _NOT_TAKEN_BACK: Final = (
     "what was read cannot be taken back. A member that is no reader any more gets no new version "

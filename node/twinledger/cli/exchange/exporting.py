@@ -7,7 +7,7 @@ import click
 
 from twinledger.bulk.archive.manifest import PROVENANCE
 from twinledger.bulk.temporary import deleted_on_termination
-from twinledger.bulk.writers.destination import FORMAT_NAMES
+from twinledger.bulk.writers.destination import format_names
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import partial_option
@@ -37,7 +37,7 @@ twinledger export events.json --format epcis
 @click.argument("path", metavar="FILE", type=click.Path(path_type=Path))
 @click.option(
     "--format",
-    type=click.Choice(FORMAT_NAMES),
+    type=click.Choice(format_names()),
     help="Default: by the name, which ends in .zip, .ndjson, .xlsx or .csv. With csv, any other"
     " name is a folder with a file for each table. epcis and fhir must be named.",
 )

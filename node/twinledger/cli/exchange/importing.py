@@ -164,7 +164,7 @@ def import_files(
     if choices["correct"] != bool(choices["reason"]):
         raise click.UsageError("--correct and --reason TEXT need each other")
     plan, parts = _plan(files, choices | mapping.given(), connection, save_mapping, yes=yes)
-    if refused is None and not (dry_run or _is_personal(plan)):
+    if refused is None and not (dry_run or plan.has_personal_files):
         refused = Path(
             f"{'import' if files[0] == '-' else Path(files[0]).resolve().name}.refused.csv"
         )
@@ -228,19 +228,14 @@ def _show(plan: ImportPlan, refused: Path | None) -> None:
     if plan.refusals or (plan.conflicts and plan.on_conflict is not OnConflict.WRITE):
         if refused:
             _list_rows(plan, refused)
-        elif _is_personal(plan):
+        elif plan.has_personal_files:
             text = "--refused FILE lists all that is left out, with the names of your files."
             click.echo(text, err=wants_json())
 
 
-def _is_personal(plan: ImportPlan) -> bool:
-    """Files of FHIR are often named after patients, and no erasure would reach a list of them."""
-    return any(each.endswith(": FHIR resources") for each in plan.notes)
-
-
 def _list_rows(plan: ImportPlan, refused: Path) -> None:
     try:
-        if _is_personal(plan):
+        if plan.has_personal_files:
             with errors_naming(refused):
                 refused.touch(0o600)
         plan.write_refused(refused)

@@ -6,6 +6,5 @@ against the ledger's commitment, so any holder may be asked for it.
 Read in this order: ``contents`` is `ledger.content`; ``selecting`` finds the paths of a name;
 ``staging`` sends; ``opening`` reads headers and values, and ``fetching`` files; ``status`` verifies
 the holders' statements; ``private_paths`` keeps a private value from being sent in the clear;
-``fhir`` has the files that an import of FHIR stores, and ``logged_events`` finds readings in those
-of EPCIS.
+``guards`` asks the installed formats before an erasure or a change of readers.
 """

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import AbstractContextManager, aclosing
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -37,6 +37,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import Section
 from twinledger.core.twins.content.records import Content
 from twinledger.core.twins.content.rights import holders_of
+from twinledger.core.twins.operations.share_exposure import needs_share_check
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Count, Seconds, Time
 from twinledger.system.arguments.names import PathName, TwinName
@@ -44,14 +45,18 @@ from twinledger.system.credentials.identity import Identity
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 if TYPE_CHECKING:
-    from twinledger.client.content import changing, fetching, selecting, series_status, staging
+    from twinledger.client.content import (
+        changing,
+        fetching,
+        guards,
+        selecting,
+        series_status,
+        staging,
+    )
     from twinledger.client.content import status as content_status
-    from twinledger.plugins.epcis import erasures as logged_events
-    from twinledger.plugins.fhir.stored import guards as fhir_guards
 else:
-    logged_events = deferred("twinledger.plugins.epcis.erasures")
     changing = deferred("twinledger.client.content.changing")
-    fhir_guards = deferred("twinledger.plugins.fhir.stored.guards")
+    guards = deferred("twinledger.client.content.guards")
     fetching = deferred("twinledger.client.content.fetching")
     selecting = deferred("twinledger.client.content.selecting")
     staging = deferred("twinledger.client.content.staging")
@@ -358,7 +363,7 @@ class Contents:
             share_labels=share_labels,
             share_narratives=share_narratives,
         )
-        with consenting(ignore_rules=ignore_rules), fhir_guards.declaring_checked(twin_id):
+        with consenting(ignore_rules=ignore_rules), declaring_checked(twin_id):
             return await self._apply(changes, timeout_seconds, authors, dry_run)
 
     async def unshare(
@@ -554,17 +559,27 @@ async def selected(
 ) -> "changing.Selection":
     """Returns all that is private at or below a name in the newest twin.
 
-    With `to_erase` it raises if stored FHIR resources or EPCIS events would keep a copy of that.
+    With `to_erase` it raises if an imported document would keep a copy of that.
     """
     twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
-    writer, reads, opener = contents._writer, contents._reads, contents._opener  # noqa: SLF001
-    if to_erase:
-        await fhir_guards.check_erasure(writer, reads, opener, twin, name, seconds)
-    own, limits = opener.holders.own, writer.session.limits
+    own, limits = contents._opener.holders.own, contents._session.limits  # noqa: SLF001
     selection = changing.Selection(twin, name, own, limits, max(1, authors))
     if to_erase:
-        await logged_events.check_logs(writer.session, reads, selection, None)
+        for guard in guards.all_guards():
+            await guard.check_erasure(_change(contents, selection, name, seconds))
     return selection
+
+
+def _change(
+    contents: Contents, selection: "changing.Selection", name: str, seconds: float | None
+) -> "guards.ContentChange":
+    parts = contents._writer, contents._reads, contents._opener  # noqa: SLF001 - its own module
+    return guards.ContentChange(selection.twin, name, selection, *parts, seconds)
+
+
+def declaring_checked(twin_id: str) -> AbstractContextManager[None]:
+    """Lets nodes take the shares of a `with` block, which `sharing` must have returned."""
+    return consenting(public=needs_share_check(twin_id))
 
 
 async def sharing(
@@ -583,23 +598,19 @@ async def sharing(
     """Returns the transactions of `Contents.share`."""
     days = None if keep is None else keep_days(keep)
     selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
-    fhir_guards.check_retention(selection.twin, name, days)
     if selection.series.periods:
         state = await contents._reads.consortium(seconds, allow_uncertified=True)  # noqa: SLF001
         selection.series.note_members({each.name for each in state.consortium.members})
     readers = frozenset(readers)
     transactions = selection.sharing(readers, days, makes_private=make_private)
-    await fhir_guards.check_sharing(
-        contents._session,  # noqa: SLF001
-        contents._opener,  # noqa: SLF001
-        selection.twin,
-        name,
-        readers,
-        share_labels=frozenset(share_labels),
-        share_narratives=share_narratives,
-        seconds=seconds,
-    )
-    fhir_guards.pin_version(selection.twin, transactions[0][0])
+    if needs_share_check(twin_id):
+        terms = guards.Sharing(readers, days, frozenset(share_labels), share_narratives)
+        for guard in guards.all_guards():
+            await guard.check_sharing(_change(contents, selection, name, seconds), terms)
+        first = transactions[0][0]
+        if first.HasField("share_content"):
+            # More documents may arrive after the check, as while the share waits for approval.
+            first.share_content.expected_version = selection.twin.version
     return transactions
 
 
@@ -614,13 +625,14 @@ async def unsharing(
     """Returns the transactions of `Contents.unshare`."""
     selection = await selected(contents, twin_id, _not_empty(name), seconds, authors)
     own = contents._opener.holders.own  # noqa: SLF001 - its own module
-    fhir_guards.check_unsharing(selection.twin, name, readers := frozenset(readers))
+    readers = frozenset(readers)
     transactions = selection.unsharing(readers)
     removed = frozenset(one for each in transactions[0] for one in each.share_content.remove)
     if own in holders_of(removed):
         for status in await contents.status(twin_id, name, timeout_seconds=seconds):
             content_status.require_handed_over(status, own, removed)
-    await logged_events.check_logs(contents._session, contents._reads, selection, readers)  # noqa: SLF001
+    for guard in guards.all_guards():
+        await guard.check_unsharing(_change(contents, selection, name, seconds), readers)
     return transactions
 
 

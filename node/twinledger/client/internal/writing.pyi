@@ -10,6 +10,7 @@ from twinledger.client.approvals.conditions import check_seen as check_seen
 from twinledger.client.approvals.conditions import limit_sentences as limit_sentences
 from twinledger.client.approvals.seen import Seen as Seen
 from twinledger.client.approvals.seen import digest_of as digest_of
+from twinledger.client.content.contents import declaring_checked as declaring_checked
 from twinledger.client.content.contents import selected as selected
 from twinledger.client.content.contents import sharing as sharing
 from twinledger.client.content.contents import unsharing as unsharing

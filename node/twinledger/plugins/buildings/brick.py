@@ -12,7 +12,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final
 
-from twinledger.bulk.formats import RDF_ADVICE, TURTLE
+from twinledger.bulk.file_kinds import RDF_ADVICE
 from twinledger.bulk.properties import Properties, is_label, loss_records
 from twinledger.bulk.records import (
     Design,
@@ -53,8 +53,16 @@ def read_brick(path: Path, name: str) -> Iterator[Record]:
     Raises:
         LedgerError: FILE_UNREADABLE, FILE_TOO_LARGE or MISSING_EXTRA.
     """
-    yield Design(name, TOP)
+    yield Design(
+        name, TOP, "model.ttl", ("ttl",), may_be_cut_short=True, placeholder_of=_placeholder_of
+    )
     yield from read_in_child(Reader(_records, "rdflib", "brick", 128 * MIB, 20), path, name)
+
+
+def _placeholder_of(element: TwinEntry) -> str:
+    """Returns the namespace of an element's IRI if any building could have it; else ""."""
+    namespace, _ = terms.split(element.reported.get(f"{TOP}/iri") or "")
+    return namespace if terms.is_placeholder(namespace) else ""
 
 
 def _records(content: bytes, name: str) -> Iterator[Record]:
@@ -119,7 +127,7 @@ class _Graph:
 
     def _check(self, entities: set[str], *, is_brick: bool) -> None:
         if not is_brick:
-            problem = f"is {TURTLE.what} without a term of Brick; {RDF_ADVICE}"
+            problem = f"is RDF in Turtle without a term of Brick; {RDF_ADVICE}"
         elif not entities:
             problem = "has Brick's terms, but no entity with an IRI; import a building's model"
         elif relative := min((it for it in entities if it.startswith(terms.RELATIVE)), default=""):

@@ -94,7 +94,8 @@ def read_ifc(path: Path, name: str) -> Iterator[Record]:
     Raises:
         LedgerError: FILE_UNREADABLE, FILE_TOO_LARGE or MISSING_EXTRA.
     """
-    yield Design(name, TOP)
+    digests = {f"{TOP}/placement": "moved", f"{TOP}/shape": "reshaped"}
+    yield Design(name, TOP, "model.ifc", ("ifc", "ifczip"), digests)
     yield from read_in_child(Reader(_records, "ifcopenshell", "ifc", 1024 * MIB, 5), path, name)
 
 

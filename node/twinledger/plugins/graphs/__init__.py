@@ -1,6 +1,4 @@
-"""Reads graphs of twins that other products wrote: Azure Digital Twins, Eclipse Ditto and AAS.
+"""The graphs of twins that Azure Digital Twins and Eclipse Ditto write.
 
-Read in this order: ``recognition`` (the entry point, `read_graph`), ``documents`` (JSON as people
-save it), ``properties`` (from JSON values to a twin's properties), then a format: ``azure`` and
-``azure_sheets``, ``ditto``, or ``aas_files`` and ``aas_twins``.
+Read ``plugin`` first, then ``azure`` with ``azure_sheets`` and ``azure_writer``, or ``ditto``.
 """

@@ -10,7 +10,6 @@ from twinledger.bulk.properties import Properties, loss_records
 from twinledger.bulk.records import (
     Fate,
     Item,
-    ModelDocument,
     Position,
     Record,
     Refusal,
@@ -19,6 +18,7 @@ from twinledger.bulk.records import (
     TwinEntry,
     counted_row,
     dropped,
+    model_document,
 )
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import excerpt
@@ -138,11 +138,6 @@ def read_items(items: Iterable[tuple[Position, Any]]) -> Iterator[Record]:
         elif not (section == "Header" and "fileVersion" in keys):
             yield from graph.item(position, item)
     yield from loss_records(graph.losses)
-
-
-def model_document(name: str, content: Any) -> ModelDocument:
-    """Returns parsed DTDL as a document again."""
-    return ModelDocument(name, json.dumps(content, separators=(",", ":")).encode())
 
 
 def _listed(keys: dict[str, Any], key: str, position: Position) -> list[Any]:

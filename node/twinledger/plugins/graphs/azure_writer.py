@@ -26,6 +26,19 @@ class _UnfitError(Exception):
     """Azure cannot hold a value."""
 
 
+_REFUSED: Final = "Azure Digital Twins would refuse them"
+
+
+class AzureOmission(Reason):
+    """The things that only this format leaves out."""
+
+    UNMODELLED_TWINS = "twins without a DTDL model", _REFUSED
+    RETIRED_TWINS = "retired twins", "in Azure Digital Twins they would pass for active ones"
+    LARGE_TWINS = "twins of more than 32 KB", _REFUSED
+    UNFIT_VALUES = "values with a text of more than 4 KB or a time beyond 9999", _REFUSED
+    COMPONENT_RELATIONSHIPS = "relationships of components", _REFUSED
+
+
 class AzureWriter(Writer):
     """Writes the sections Header, Models, Twins and Relationships."""
 
@@ -46,11 +59,11 @@ class AzureWriter(Writer):
     def admit(self, twin: ExportedTwin) -> bool:
         """Returns whether a twin is active, has a DTDL model, and is small enough."""
         if twin.model not in self._models:
-            omission = Omission.UNMODELLED_TWINS
+            omission = AzureOmission.UNMODELLED_TWINS
         elif twin.retired:
-            omission = Omission.RETIRED_TWINS
+            omission = AzureOmission.RETIRED_TWINS
         elif len(_line(self._entry(twin, Counter()))) > _TWIN_BYTES_MAX:
-            omission = Omission.LARGE_TWINS
+            omission = AzureOmission.LARGE_TWINS
         else:
             return True
         self.left_out[omission] += 1
@@ -74,7 +87,7 @@ class AzureWriter(Writer):
         """Writes the relationships, each with an id that is the same in every export."""
         for source, name, target, properties in relationships:
             if "." in name:
-                self.left_out[Omission.COMPONENT_RELATIONSHIPS] += 1
+                self.left_out[AzureOmission.COMPONENT_RELATIONSHIPS] += 1
                 continue
             digest = hashlib.sha256(f"{name}/{target}".encode()).hexdigest()
             entry = {
@@ -87,7 +100,7 @@ class AzureWriter(Writer):
                 try:
                     entry[key] = _plain(properties[key])
                 except _UnfitError:
-                    self.left_out[Omission.UNFIT_VALUES] += 1
+                    self.left_out[AzureOmission.UNFIT_VALUES] += 1
             self._write("Relationships", entry)
             self.counts["relationships"] += 1
 
@@ -112,7 +125,7 @@ class AzureWriter(Writer):
             try:
                 _put(entry, path.split("/"), _plain(twin.reported[path]))
             except _UnfitError:
-                left_out[Omission.UNFIT_VALUES] += 1
+                left_out[AzureOmission.UNFIT_VALUES] += 1
         return entry
 
 

@@ -8,7 +8,7 @@ from basyx.aas import model
 from basyx.aas.adapter.json import StrictAASFromJsonDecoder, read_aas_json_file
 
 from tests.integration.mirror.aas.plant import PUMP, Plant
-from twinledger.bulk.recognition import read_graph
+from twinledger.bulk.recognition import read_recognized
 from twinledger.bulk.records import RelationshipEntry, TwinEntry
 
 
@@ -40,7 +40,7 @@ def test_it_reads_every_list(plant: Plant):
 def test_an_import_gets_back_paths_desired_values_and_relationships(plant: Plant, tmp_path: Path):
     path = tmp_path / "plant.json"
     path.write_text(json.dumps(plant.get("/serialization")))
-    records = list(read_graph(path, "plant.json"))
+    records = list(read_recognized(path, "plant.json"))
     pump = next(each for each in records if isinstance(each, TwinEntry) and each.id == "pump-7")
     assert pump.reported == {"flow": 12.5, "size/height": 1.5, "stages": [3, 4], "motor/starts": 3}
     assert (pump.model, pump.desired) == (PUMP, {"flow": 15})

@@ -34,6 +34,7 @@ from twinledger.client.dtdl.parser import parse
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code
 from twinledger.core.ledger.escapes import escape_path, escape_twin_id
+from twinledger.plugins.graphs.azure_writer import AzureOmission
 from twinledger.system.files import durable
 
 MARCH = 1_772_323_200_000_000
@@ -167,7 +168,8 @@ def test_azure_gets_nested_values_and_only_what_it_takes(tmp_path: Path) -> None
     assert lines[8] == {"$dtId": "pump", "$targetId": "pump", "$relationshipName": "feeds"}
     kinds = "UNMODELLED_TWINS RETIRED_TWINS LARGE_TWINS UNFIT_VALUES DESIRED_VALUES OWNERS"
     assert writer.left_out == {
-        Omission[it]: 1 for it in [*kinds.split(), "COMPONENT_RELATIONSHIPS"]
+        (Omission.__members__ | AzureOmission.__members__)[it]: 1
+        for it in [*kinds.split(), "COMPONENT_RELATIONSHIPS"]
     }
 
 

@@ -5,7 +5,7 @@ from copy import deepcopy
 import pytest
 
 from tests.support.bulk.epcis import declared, document, event, measuring, packing, time
-from twinledger.bulk.recognition import read_graph
+from twinledger.bulk.recognition import read_recognized
 from twinledger.bulk.records import Loss, Refusal, StandardEntry
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.plugins.epcis.documents.event_log import events_in, samples_of
@@ -19,7 +19,7 @@ PALLET = "urn:epc:id:sscc:0614141.1234567890"
 
 
 def records(path, kind):
-    return [each for each in read_graph(path, path.name) if isinstance(each, kind)]
+    return [each for each in read_recognized(path, path.name) if isinstance(each, kind)]
 
 
 @pytest.mark.parametrize(

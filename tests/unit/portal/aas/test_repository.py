@@ -16,7 +16,7 @@ from tests.support.ledger import wire
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.twins.build import model, prop, telemetry
-from twinledger.bulk.recognition import read_graph
+from twinledger.bulk.recognition import read_recognized
 from twinledger.bulk.records import Loss, TwinEntry
 from twinledger.client import operations as op
 from twinledger.core.ledger.canonical import INT_MIN, Timestamp
@@ -94,7 +94,7 @@ def test_the_basyx_sdk_reads_odd_names_and_values_in_its_strict_mode(view: View)
 def test_an_import_reads_the_mirrors_document_as_the_same_twins(view: View, tmp_path: Path):
     path = tmp_path / "all.json"
     path.write_text(json.dumps(repository.environment(view, [], [], with_concepts=True)))
-    records = list(read_graph(path, "all.json"))
+    records = list(read_recognized(path, "all.json"))
     twins = {it.id: (it.model, it.reported) for it in records if isinstance(it, TwinEntry)}
     _, odd = twins.pop("b:1")
     assert twins == {"a": (CLOCK, FITTING), "c": (CLOCK, ONLY_DTDL)}

@@ -3,7 +3,7 @@
 import asyncio
 from functools import partial
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from twinledger.bulk.importing.comparison import Comparison
 from twinledger.bulk.importing.delivery import Delivery
@@ -21,8 +21,6 @@ from twinledger.core.ledger.content.reference import FILE
 from twinledger.core.ledger.names import member_of
 from twinledger.core.ledger.roles import Role
 from twinledger.core.twins.access_rules import Permission
-
-_NAMES: Final = {"ifc": "model.ifc", "brick": "model.ttl"}
 
 
 class Attachment(NamedTuple):
@@ -60,7 +58,7 @@ async def plan_attachment(
     Raises:
         LedgerError: BAD_SUBJECT, BAD_READERS.
     """
-    design, name = revision.design, _NAMES[revision.file.design.top]
+    design, name = revision.design, revision.file.design.attachment_name
     contents = design.twin.contents if design.twin else ()
     stored = [it for it in contents if it.path == f"{FILE}/{name}" and not it.erased]
     if not asked:
@@ -95,7 +93,7 @@ async def _plan_grants(
     if (design.twin and design.twin.owner != member) or await role_of(client) is not Role.ADMIN:
         return
     rules = (await client.reads.policy(design.id, seconds)).rules if design.twin else ()
-    file_path = f"{FILE}/{_NAMES[revision.file.design.top]}"
+    file_path = f"{FILE}/{revision.file.design.attachment_name}"
     for reader in readers:
         its = [it for it in rules if it.subject.text == reader and it.path in ("", file_path)]
         is_decided = any(Permission.READ in each.permissions for each in its)

@@ -30,7 +30,6 @@ from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import twin_name
 from twinledger.core.ledger.untrusted import printable
-from twinledger.plugins.buildings import terms
 
 Link: TypeAlias = tuple[str, str, str]
 """A relationship's source, name and target."""
@@ -67,8 +66,8 @@ def design_files(staging: Staging) -> list[DesignFile]:
         for entry in entries:
             if file := files.get(entry.position.file):
                 file.elements.add(twin_id)
-                iri = entry.reported.get("brick/iri")
-                if iri and terms.is_placeholder(namespace := terms.split(iri)[0]):
+                placeholder_of = file.design.placeholder_of
+                if placeholder_of and (namespace := placeholder_of(entry)):
                     file.placeholders[twin_id] = namespace
     for link, first in staging.relationships.items():
         for position in (first, *staging.repeated.get(link, ())):
@@ -85,7 +84,7 @@ async def choose_design(
     Raises:
         LedgerError: FILE_AMBIGUOUS if the file could be either; ACCESS_DENIED.
     """
-    new = DesignIndex.new(asked or _stem(file.design.base_name), file.elements)
+    new = DesignIndex.new(asked or _stem(file.design.base_name, file.design), file.elements)
     owners = Counter(marks_of(existing.get(it), file.design.top)[0] for it in sorted(file.elements))
     ids = [new.id, asked, *(owner for owner, _ in owners.most_common(_CANDIDATES_MAX))]
     ids += (await design_ids(reads, id_prefix(new.name)))[:_CANDIDATES_MAX]
@@ -114,7 +113,7 @@ def _recognised(
     file: DesignFile, new: DesignIndex, known: list[DesignIndex], owners: Collection[str]
 ) -> DesignIndex:
     def is_namesake(design: DesignIndex) -> bool:
-        return _plain(new.name) in (_plain(design.name), _plain(_stem(design.file)))
+        return _plain(new.name) in (_plain(design.name), _plain(_stem(design.file, file.design)))
 
     def rank(design: DesignIndex) -> tuple[bool, bool, bool]:
         # An import that stopped before its first element leaves a design, perhaps a needless one.
@@ -130,7 +129,7 @@ def _recognised(
         is_most = 2 * kept > design.size and shared > 0
         if (is_same or (is_most and is_namesake(design))) and not file.placeholders:
             return design
-        if kept and (is_namesake(design) or file.design.top == "brick"):
+        if kept and (is_namesake(design) or file.design.placeholder_of):
             raise _doubt(file, design, design.name)
         if is_most or 2 * shared > len(leaves):
             raise _doubt(file, design, design.name)
@@ -160,8 +159,9 @@ def _is_design_id(text: str) -> bool:
     return False
 
 
-def _stem(file: str) -> str:
-    return re.sub(r"(?i)(?<=.)(\.(ifc|ifczip|ttl|zip|gz|bz2|xz))+$", "", file)
+def _stem(file_name: str, design: Design) -> str:
+    endings = "|".join([*design.suffixes, "zip", "gz", "bz2", "xz"])
+    return re.sub(rf"(?i)(?<=.)(\.({endings}))+$", "", file_name)
 
 
 def _plain(name: str) -> str:
@@ -182,7 +182,7 @@ def _doubt(file: DesignFile, design: DesignIndex, name: str) -> LedgerError:
     step = f"If it revises that design, add --design {argument(name)}."
     if not file.placeholders:
         step += " If it is a design of its own, give it another name with --design NAME."
-    if kept and file.design.top == "brick":
+    if kept and file.design.placeholder_of:
         step += f" If it is another building, give {_OWN_NAMESPACE}."
     step += " Nothing was recorded."
     return LedgerError(

@@ -60,7 +60,7 @@ def _why_incomplete(comparison: Comparison, file: DesignFile) -> str:
     refusals = comparison.staging.spool.refusals()
     if any(each.position.file == file.design.file for each in refusals):
         return "they may be in what is refused"
-    return _NO_END if file.design.top == "brick" else ""
+    return _NO_END if file.design.may_be_cut_short else ""
 
 
 def _lost_values(comparison: Comparison, file: DesignFile, twin_id: str) -> int:

@@ -40,7 +40,6 @@ from twinledger.v1 import operation_pb2
 _Values: TypeAlias = dict[Key, Any]
 
 _SLOTS: Final = {each: Slot(each.value) for each in Section}
-_DIGESTS: Final = {"ifc/placement": "moved", "ifc/shape": "reshaped"}
 _EARLIER_MODEL: Final = advising(
     "the twin still has an earlier model; import that model's samples with --skip-refused, then"
     " migrate the twin, and import again",
@@ -196,8 +195,9 @@ class TwinComparison:
             self._check_model(twin, entries)
         stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
         values, added, differences = self._values(twin.id, entries), 0, list[str]()
+        digests = comparison.staging.digests
         changed = [(key, ABSENT) for key in _outdated(stored, values, top)] if top else []
-        differences += (_difference(key, stored.pop(key), ABSENT) for key, _ in changed)
+        differences += (_difference(key, stored.pop(key), ABSENT, digests) for key, _ in changed)
         for key, value in values.items():
             _refuse_private(twin, key, is_public=comparison.is_public)
             previous = _value_at(stored, key)
@@ -215,7 +215,7 @@ class TwinComparison:
                 self._differing.add(twin.id)
                 continue
             changed.append((key, value))
-            differences += [_difference(key, previous, value)] if top else []
+            differences += [_difference(key, previous, value, digests)] if top else []
         if differences:
             comparison.differences[twin.id] = differences
         if changed and twin.retired:
@@ -326,9 +326,9 @@ def _outdated(stored: _Values, values: _Values, top: str) -> list[Key]:
     ]
 
 
-def _difference(key: Key, previous: Any, value: Any) -> str:
-    if key[1] in _DIGESTS and ABSENT not in (previous, value):
-        return _DIGESTS[key[1]]
+def _difference(key: Key, previous: Any, value: Any, digests: Mapping[str, str]) -> str:
+    if key[1] in digests and ABSENT not in (previous, value):
+        return digests[key[1]]
     old, new = ("nothing" if it is ABSENT else value_text(it) for it in (previous, value))
     return f"{path_name(key[1])} from {old} to {new}"
 

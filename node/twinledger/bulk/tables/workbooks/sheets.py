@@ -8,7 +8,7 @@ from itertools import dropwhile, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from twinledger.bulk.formats import Format, format_of
+from twinledger.bulk.file_kinds import FileKind, kind_of_file
 from twinledger.bulk.packages import UNPACKED_BYTES_ALLOWED, open_zip
 from twinledger.bulk.questions import Doubts, FileAnswer
 from twinledger.bulk.tables.headings.body import headed_table
@@ -44,19 +44,21 @@ _EXACT_MAX: Final = 2**53
 
 
 def _sheets_of(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
-    form = format_of(path, name)
-    if form is Format.XLSX:
+    form = kind_of_file(path, name)
+    if form is FileKind.XLSX:
         return scanned_sheets(path, name)
-    if form in (Format.XLS, Format.HTML):
-        return (xls.read_xls if form is Format.XLS else html_tables.read_html)(path, name, encoding)
-    if form is Format.ODS:
+    if form in (FileKind.XLS, FileKind.HTML):
+        return (xls.read_xls if form is FileKind.XLS else html_tables.read_html)(
+            path, name, encoding
+        )
+    if form is FileKind.ODS:
         with open_zip(path, name) as package, package.open("content.xml") as stream:
             if _is_encrypted(package):
                 detail = f"{name} is protected by a password; save it without one"
                 raise LedgerError(Code.FILE_UNREADABLE, detail)
             return xml_sheets.OpenDocument(name).read(stream)
     reader = (
-        xml_sheets.ExcelXml(name) if form is Format.EXCEL_XML else xml_sheets.OpenDocument(name)
+        xml_sheets.ExcelXml(name) if form is FileKind.EXCEL_XML else xml_sheets.OpenDocument(name)
     )
     with path.open("rb") as file:
         return reader.read(file)
@@ -162,7 +164,7 @@ def open_sheet(path: Path, name: str, mapping: TableMapping, *, offers_all: bool
     book = Workbook(path, name, mapping.encoding)
     is_open = mapping.sheet is None and len(book.filled) > 1
     candidates = book.with_data(mapping) if is_open else []
-    if not book.filled and format_of(path, name) is Format.HTML:
+    if not book.filled and kind_of_file(path, name) is FileKind.HTML:
         detail = f"{name} is not CSV but an HTML page without a table; download the data again"
         raise LedgerError(Code.FILE_UNREADABLE, detail)
     offers_all &= bool(candidates or book.possible_registers(mapping)[1:])

@@ -12,7 +12,7 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Final
 
-from twinledger.bulk.formats import COMPOUND_START
+from twinledger.bulk.file_kinds import COMPOUND_START
 from twinledger.bulk.packages import UNPACKED_BYTES_ALLOWED
 from twinledger.bulk.tables.text.code_pages import WESTERN, code_page_of, decoded
 from twinledger.bulk.tables.workbooks import number_formats

@@ -71,6 +71,12 @@ CLIENT: dict[Code, Entry] = {
         "Install it as the message says.",
         STATE,
     ),
+    Code.PLUGIN_FAILED: Entry(
+        "A plug-in cannot be loaded",
+        "Install its package again, or uninstall it. Until then its format or connector is "
+        "missing. Without a format nothing is erased or unshared, since it may keep a copy.",
+        STATE,
+    ),
     Code.PLATFORM_UNSUPPORTED: Entry(
         "This does not run on this operating system",
         "Use Linux, or the container image twinledger, which scripts/deploy/Dockerfile builds.",

@@ -27,7 +27,7 @@ def unchecked_share(state: StateView, operations: Sequence[ParsedOperation]) -> 
     """Returns the refusal of the first such operation in a transaction that is not declared."""
     for index, operation in with_asked(operations):
         share = operation.value
-        if operation.kind.message is not ShareContent or not FHIR_TWIN_ID.fullmatch(share.twin_id):
+        if operation.kind.message is not ShareContent or not needs_share_check(share.twin_id):
             continue
         content = find_content(state, share.twin_id, share.path)
         holders = content.present_holders if content else ()
@@ -39,3 +39,8 @@ def unchecked_share(state: StateView, operations: Sequence[ParsedOperation]) -> 
             )
             return kept_out(Code.BAD_REQUEST, index, detail)
     return None
+
+
+def needs_share_check(twin_id: str) -> bool:
+    """Returns whether nodes take a share of this twin only if its signer declares it checked."""
+    return FHIR_TWIN_ID.fullmatch(twin_id) is not None

@@ -144,7 +144,7 @@ def _read_event(
     yield Tally(Item.ENTRIES, Fate.READ)
     try:
         event = read_event(context.added_to(body))
-        yield StandardEntry("EPCIS", position, FileEvent(event, sensed(event), provenance))
+        yield StandardEntry("epcis", position, FileEvent(event, sensed(event), provenance))
     except BadEventError as error:
         cause, *detail = error.args
         yield Refusal(position, cause, ": ".join(filter(None, (where, *detail))))

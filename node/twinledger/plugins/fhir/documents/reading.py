@@ -62,7 +62,7 @@ def _records(
             return
         if kind in KINDS:
             resource = Resource.of(entry["resource"], text(entry, "fullUrl"))
-            yield StandardEntry("FHIR", position, Entry(position, number, resource, labels))
+            yield StandardEntry("fhir", position, Entry(position, number, resource, labels))
         else:
             yield from _left_out(kind, entry)
     except ValueError as error:

@@ -4,17 +4,12 @@ It also stops a new reader from getting what an import would have kept back.
 """
 
 from collections.abc import Collection, Iterator
-from contextlib import AbstractContextManager
 from typing import Final
 
-from twinledger.client.connection.session import Session
-from twinledger.client.content.opening import Opener
+from twinledger.client.content.guards import ContentChange, Sharing
 from twinledger.client.content.selecting import records_named
 from twinledger.client.content.series import TOP, series_named
-from twinledger.client.plans.writer import Writer
-from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.consent import consenting
 from twinledger.core.inputs.findings import findings
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.content.reference import is_file
@@ -29,7 +24,6 @@ from twinledger.plugins.fhir.stored.register import Register
 from twinledger.plugins.fhir.stored.remains import Search
 from twinledger.plugins.fhir.stored.wording import erasure_step
 from twinledger.system.warning import warn
-from twinledger.v1.operation_pb2 import Operation
 
 _SERIES_ALONE: Final = (
     "this twin's own Observations stay in its files, and can fill the series again"
@@ -37,14 +31,14 @@ _SERIES_ALONE: Final = (
 )
 
 
-async def check_erasure(
-    writer: Writer, reads: Reads, opener: Opener, twin: Twin, name: str, seconds: float | None
-) -> None:
+async def check_erasure(change: ContentChange) -> None:
     """Raises BAD_REQUEST if files or other twins would keep what is to be erased."""
+    twin, name = change.twin, change.name
     parts = FHIR_TWIN_ID.fullmatch(twin.id)
     if not (parts and (folders := [each for each in FOLDERS if _reaches(twin, name, each)])):
         return
-    search = Search(writer, reads, opener, Register(parts[1], parts[2] or ""), seconds)
+    register = Register(parts[1], parts[2] or "")
+    search = Search(change.writer, change.reads, change.opener, register, change.timeout_seconds)
     if name.startswith(TOP) and await search.keeps_moved_number(twin, name.removeprefix(TOP)):
         warn(findings("STILL_STORED", [_SERIES_ALONE], twin=twin.id))
         return
@@ -56,28 +50,21 @@ async def check_erasure(
     search.conclude(twin.id)
 
 
-async def check_sharing(
-    session: Session,
-    opener: Opener,
-    twin: Twin,
-    name: str,
-    readers: Collection[str],
-    *,
-    share_labels: Collection[str],
-    share_narratives: bool,
-    seconds: float | None,
-) -> None:
+async def check_sharing(change: ContentChange, sharing: Sharing) -> None:
     """Raises BAD_REQUEST if a further member would get labelled resources or narratives unasked.
 
     Labels also keep back the values that an import derives, such as the names of the tests. A
     series needs no check, since its new readers get no stored sample.
     """
+    twin, name = change.twin, change.name
+    if sharing.keep_days and _reaches(twin, name, RESULTS):  # its Observations would not expire
+        raise retention_error("--keep", "Leave it out")
     for folder in FOLDERS:
-        contents = _newly_held(twin, name, folder, readers)
+        contents = _newly_held(twin, name, folder, sharing.readers)
         if not contents:
             continue
         dossier = Dossier(twin.id, twin, dict.fromkeys([DETAILS, folder]))
-        await dossier.read(session, opener.holders, seconds)
+        await dossier.read(change.session, change.opener.holders, change.timeout_seconds)
         if dossier.unreadable:
             detail = f"this identity cannot read {dossier.unreadable[0]} of {twin.id}"
             step = "Share it as a reader of those, who can see their security labels."
@@ -85,20 +72,11 @@ async def check_sharing(
         labels = dossier.subject_labels()
         labels.update(*(version.labels for version in dossier.versions_in(folder)))
         shares_files = any(is_file(content.path) for content in contents)
-        has_narratives = shares_files and not share_narratives and _has_narratives(dossier, folder)
-        if (withheld := sorted(labels.difference(share_labels))) or has_narratives:
+        has_narratives = (
+            shares_files and not sharing.share_narratives and _has_narratives(dossier, folder)
+        )
+        if (withheld := sorted(labels.difference(sharing.share_labels))) or has_narratives:
             raise _sharing_error(f"{folder} of {twin.id}", withheld, has_narratives)
-
-
-def pin_version(twin: Twin, first: Operation) -> None:
-    """Makes a share fail if resources arrive after its check, as while it waits for approval."""
-    if FHIR_TWIN_ID.fullmatch(twin.id) and first.HasField("share_content"):
-        first.share_content.expected_version = twin.version
-
-
-def declaring_checked(twin_id: str) -> AbstractContextManager[None]:
-    """Lets nodes take the shares of a `with` block, which `check_sharing` must have passed."""
-    return consenting(public=bool(FHIR_TWIN_ID.fullmatch(twin_id)))
 
 
 def _newly_held(twin: Twin, name: str, folder: str, readers: Collection[str]) -> list[Content]:
@@ -142,12 +120,6 @@ def check_unsharing(twin: Twin, name: str, readers: frozenset[str]) -> None:
             detail = f"{copy.path} has the same data as {name}, and would stay for {staying[0]}"
             step = Step.UNSHARE_CONTENT.inline(twin=twin.id, content_name=folder, subject=staying)
             raise LedgerError(Code.BAD_REQUEST, detail, next_step=f"Unshare all {folder}: {step}.")
-
-
-def check_retention(twin: Twin, name: str, keep_days: int | None) -> None:
-    """Raises BAD_REQUEST if samples would expire, and their Observations would not."""
-    if keep_days and _reaches(twin, name, RESULTS):
-        raise retention_error("--keep", "Leave it out")
 
 
 def retention_error(retention: str, remedy: str) -> LedgerError:

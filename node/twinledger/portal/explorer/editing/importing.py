@@ -11,6 +11,7 @@ from typing import Final
 
 from nicegui import ui
 
+from twinledger.bulk.formats import formats
 from twinledger.bulk.questions import FileAmbiguous, FileAnswer, FileQuestion, Inquiry
 from twinledger.bulk.records import advised_options
 from twinledger.bulk.tables.mapping import MAPPING_BYTES_MAX, TableMapping
@@ -38,11 +39,8 @@ _REPORTING_S: Final = 0.3
 _LIBRARIES: Final = {
     "xlsx": ("python_calamine", "exchange"),
     "Parquet": ("pyarrow", "exchange"),
-    "AAS": ("basyx", "exchange"),
-    "IFC": ("ifcopenshell", "ifc"),
-    "Brick": ("rdflib", "brick"),
 }
-"""The formats that need a library, each with its extra."""
+"""The tables that need a library, each with its extra."""
 _FOR_ONE_FILE: Final = ("public", "create_missing")
 """The options that let an import publish. The next file may have a mistyped name or id."""
 _ADVICE: Final = {
@@ -333,15 +331,17 @@ def _source(upload: Upload) -> Source:
 
 def _formats() -> str:
     """Returns the formats that this installation reads, and how to get the others."""
-    missing = {name: extra for name, (it, extra) in _LIBRARIES.items() if find_spec(it) is None}
+    plugins = formats().loaded.values()
+    libraries = _LIBRARIES | {known.title: known.library for known in plugins if known.library}
+    missing = {name: extra for name, (module, extra) in libraries.items() if not find_spec(module)}
     tables = ", ".join(
         each
         for each in ("CSV or other text", "xlsx", "xls", "ods", "Parquet")
         if each not in missing
     )
-    others = (it for it in ("Ditto", "AAS", "IFC", "Brick", "EPCIS", "FHIR") if it not in missing)
+    others = (known.title for known in plugins if known.title not in missing)
     offer = (
-        f"A table ({tables}; also in gz or zip), DTDL, a file of Azure Digital Twins,"
+        f"A table ({tables}; also in gz or zip), DTDL,"
         f" {', '.join(others)}, or an export, of up to {words.size(FILE_BYTES_MAX)}."
     )
     hint = f" The mirror's operator can add other formats ({', '.join(missing)})"
