@@ -4,6 +4,7 @@ No part knows the parts above it. A part that must notify one takes a callback i
 and every callback leads to a method of `Components`. Those methods show what each event sets off.
 """
 
+import asyncio
 import logging
 import os
 import random
@@ -26,7 +27,6 @@ from twinledger.server.certifying.divergence import DivergenceFinder
 from twinledger.server.certifying.heads import HeadNetwork, Heads, HeadThreads, OwnWitness
 from twinledger.server.certifying.queries import HeadQueries
 from twinledger.server.certifying.restoring import note_changes, opening_height, restore_keeper
-from twinledger.server.content.holdings import Holdings
 from twinledger.server.content.transfers import Transfers
 from twinledger.server.monitoring.certification_alarm import CertificationAlarm, StarvationAlarm
 from twinledger.server.monitoring.clock_watch import ClockWatch
@@ -56,6 +56,8 @@ from twinledger.server.peers.former_addresses import FormerAddresses
 from twinledger.server.peers.node_records import usable_certificates
 from twinledger.server.peers.transport import PeerCallbacks, Transport
 from twinledger.server.peers.vote_signatures import NodeSignatures
+from twinledger.server.replication.channels import HolderChannels
+from twinledger.server.replication.holdings import Holdings
 from twinledger.server.resources import Resources, opened_nodes, opening_term
 from twinledger.server.rounds import Rounds
 from twinledger.server.segments.keeping import Segments
@@ -142,17 +144,27 @@ class Components:
         self.archive = Archive(resources.configuration.storage.archive)
         self.snapshot_fetcher = SnapshotFetcher(replica, folder, threads.snapshots, threads.disk)
         self.holdings = self._build_holdings()
-        self.transfers = Transfers(self.holdings, resources)
-        self.transfers.follow(diallings(resources))
-        self.segments = Segments(self.holdings, self.transfers.channels, resources)
+        self.holder_channels = HolderChannels(lambda: load_consortium(chain.newest))
+        self.holder_channels.follow(diallings(resources))
+        self.transfers = Transfers(self.holdings, self.holder_channels, resources)
+        self.segments = Segments(self.holdings, self.holder_channels, resources)
         self.snapshot_taker = self._build_snapshot_taker()
+
+    async def replicate(self) -> None:
+        """Replicates both kinds of private data until cancelled, then closes their channels."""
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self.transfers.run(), name="content")
+                group.create_task(self.segments.policy.run(), name="segments")
+        finally:
+            await self.holder_channels.close()
 
     # Events.
 
     async def executed(self, execution: Execution) -> None:
         """Notifies the parts of a block that was executed and stored."""
         height = execution.header.height
-        self.segments.upkeep.executed(execution)
+        self.segments.policy.executed(execution)
         await self.submission.executed(execution)
         self.notifier.advance(height)
         updated = [update.twin_id for update in execution.updates]
@@ -161,7 +173,7 @@ class Components:
         self.monitors.leader.executed(execution)
         self.replica.applied(Index(height))
         self.proposer.wake()
-        self.transfers.executed(execution.writes)
+        self.transfers.policy.executed(execution.writes)
         self.growth.executed(execution)
         self.rounds.stir()
 
@@ -180,7 +192,7 @@ class Components:
         """Passes new addresses or certificates to the parts that call other nodes."""
         current = diallings(self._resources)
         self.replica.transport.follow(current)
-        self.transfers.follow(current)
+        self.holder_channels.follow(current)
 
     def _messages_lost(self, peer: NodeId) -> None:
         self.replica.lost(peer)
@@ -396,7 +408,7 @@ class Components:
             every=settings.snapshot_every,
             keep_blocks=settings.keep_blocks,
             archive=self.archive,
-            oldest_needed=self.segments.upkeep.oldest_needed,
+            oldest_needed=self.segments.policy.oldest_needed,
             certified=self._certified_height,
             newest=newest.manifest if newest else None,
         )

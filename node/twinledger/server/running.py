@@ -120,8 +120,7 @@ class RunningNode:
                 group.create_task(
                     components.growth.run(components.readiness.is_current), name="growth"
                 ),
-                group.create_task(components.transfers.run(), name="content"),
-                group.create_task(components.segments.run(), name="segments"),
+                group.create_task(components.replicate(), name="replication"),
                 group.create_task(self.ports.connections.run(), name="connections"),
                 group.create_task(self.ports.keep_credentials(), name="credentials of ports"),
             ]

@@ -15,8 +15,9 @@ from contextlib import aclosing
 from pathlib import Path
 from typing import Any
 
-from twinledger.server.content import fetching, reconciling
+from twinledger.server.content import fetching
 from twinledger.server.main import run
+from twinledger.server.replication import replicator
 from twinledger.server.services.holder_service import HolderService
 from twinledger.server.storage.snapshots import format as snapshot_format
 
@@ -49,7 +50,7 @@ async def faulty(service: HolderService, request: Any, certificate: Any) -> Asyn
 
 
 if CONFIG.with_name("scrub").exists():
-    vars(reconciling).update(SCRUB_EVERY_S=1.0, _SCRUB_PAUSE_S=0.0)
+    vars(replicator).update(SCRUB_EVERY_S=1.0, SCRUB_BYTES_PER_S=1 << 40)
 if CONFIG.with_name("impatient").exists():
     vars(fetching).update(TURN_S=1.0)
 vars(snapshot_format).update(TRAILING=5)

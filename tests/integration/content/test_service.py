@@ -20,7 +20,7 @@ from twinledger.core.ledger.content.header import CHUNK_BYTES, Header, commitmen
 from twinledger.core.ledger.content.reference import Reference, Staged
 from twinledger.core.ledger.limits import DAY_US
 from twinledger.core.ledger.names import TwinId
-from twinledger.server.content import holdings
+from twinledger.server.replication import holdings
 from twinledger.v1 import content_service_pb2 as pb
 from twinledger.v1 import model_pb2, operator_service_pb2
 from twinledger.v1.content_service_pb2_grpc import ContentServiceStub

@@ -117,4 +117,4 @@ class Ward:
         node = self.node(member)
         self.run(node.held.holdings.notifier.reached(self.ledger._nodes.height))
         self.run(node.held.holdings.notifier.certified(self.ledger._nodes.height))
-        return self.run(node.upkeep._review("test", self.day))
+        return self.run(node.policy.repair("test", self.day))

@@ -86,7 +86,7 @@ def test_writing_opens_no_page_and_lists_no_day_even_after_an_erasure(ward, monk
     ward.write(10)
     calls = []
     for node in map(ward.node, ("clinic", "insurer")):
-        until(lambda it=node: it.upkeep.erased[ward.day.collection].height, "it has erased")
+        until(lambda it=node: it.policy.erased[ward.day.collection].up_to, "it has erased")
         monkeypatch.setattr(node.held.store, "names", lambda day: calls.append(day) or set())
     monkeypatch.setattr(SegmentFile, "page", lambda *_: calls.append(ward.day))
     ward.write(20)
@@ -123,7 +123,7 @@ def test_a_long_day_is_extended_and_read_at_its_end_without_reading_the_rest(war
     for _ in range(10):
         ward.client.submit(*[operation] * 8)
     assert [each.number for each in ward.entries()] == list(range(1, 81))
-    until(lambda: not node.upkeep.lacking(ward.day.collection), "all are taken")
+    until(lambda: not node.policy.lacking(ward.day.collection), "all are taken")
     earlier, numbers, rows = ward.record, [], entries_module.newest_first
 
     def counted(folder):
@@ -146,9 +146,9 @@ def test_no_block_is_pruned_while_its_entries_cannot_be_stored(ward):
     height = ward.client.submit(operation).height
     with refused(Code.CONTENT_UNAVAILABLE):
         ward.review("clinic")
-    assert node.upkeep.oldest_needed() <= height
+    assert node.policy.oldest_needed() <= height
     (folder / "entries").rmdir()
-    until(lambda: node.upkeep.oldest_needed() > height, "pruning may go on")
+    until(lambda: node.policy.oldest_needed() > height, "pruning may go on")
 
 
 def test_a_seal_that_is_slow_to_erase_from_travels_in_short_chunks(ward, monkeypatch):
@@ -185,7 +185,7 @@ def test_a_copy_that_a_crash_left_beside_its_replacement_is_destroyed(ward, tmp_
     folders = node.held.store._folders(ward.day)
     saved = [shutil.copytree(each, tmp_path / str(at)) for at, each in enumerate(folders)]
     unshare(ward)
-    until(lambda: node.upkeep.erased[ward.day.collection].height, "it has erased")
+    until(lambda: node.policy.erased[ward.day.collection].up_to, "it has erased")
     for source, target in zip(saved, folders, strict=True):
         shutil.copytree(source, target, dirs_exist_ok=True)
     assert 11 in ward.values("insurer")
@@ -201,7 +201,7 @@ def test_a_poorer_copy_is_better_than_none_and_never_replaces_one_with_more(ward
     ward.until_it_has("insurer", [10, 12])
     node.held.store.destroy(ward.day, copy.label.id.name, copy)
     ward.review("clinic")
-    assert (ward.values("clinic"), node.upkeep.missing[ward.day]) == ([10, 12], 1)
+    assert (ward.values("clinic"), node.policy.days.missing[ward.day]) == ([10, 12], 1)
     for slots, values in [
         (ward.slots[:1], [10, 12]),
         ([], [10, 11, 12]),
@@ -229,7 +229,7 @@ def test_the_scrub_has_a_damaged_file_fetched_again(ward):
     ward.write(10)
     node, [copy] = ward.node("clinic"), ward.copies("clinic")
     copy.path.write_bytes(bytes(copy.path.stat().st_size))
-    ward.run(node.upkeep.scrub(ward.day.collection))
+    ward.run(node.policy.replicator.scrub())
     until(lambda: not node.held.damaged, "it is mended")
     assert ward.values("clinic") == [10, 11, 12]
 
@@ -296,8 +296,8 @@ def test_an_erasure_is_confirmed_once_the_mirrors_have_and_is_then_proven_offlin
     ):
         with refused(Code.ERASURE_UNCONFIRMED):
             verify_erasure(encode_erasure(bundles, signed | change), chain_id)
-    kept = ward.run(ward.node("clinic").confirming._verified_kept(status.collection, "insurer"))
-    assert kept.destroyed
+    kept = ward.run(ward.node("clinic").statements._kept_claim(status.collection, "insurer"))
+    assert kept.up_to
 
 
 def test_a_writer_with_old_readers_offers_nothing_to_a_former_one(ward, monkeypatch):
@@ -343,7 +343,7 @@ def test_an_erasure_destroys_a_damaged_file_and_the_rest_is_fetched_again(ward):
     node, [copy] = ward.node("insurer"), ward.copies("insurer")
     copy.path.write_bytes(copy.path.read_bytes()[:-1])
     unshare(ward)
-    until(lambda: node.upkeep.erased[ward.day.collection].height, "it has erased")
+    until(lambda: node.policy.erased[ward.day.collection].up_to, "it has erased")
     ward.until_it_has("insurer", [10, 12])
 
 
@@ -354,7 +354,7 @@ def test_the_files_of_a_collection_that_the_ledger_lacks_are_destroyed(ward):
     with store.locked(ward.day):
         for source, target in zip(store._folders(ward.day), store._folders(cut_out), strict=True):
             shutil.copytree(source, target)
-    ward.run(node.upkeep.sweep())
+    ward.run(node.policy.sweep())
     assert (store.names(cut_out), ward.values("clinic")) == (set(), [10, 11, 12])
 
 
@@ -368,7 +368,7 @@ def test_segments_stay_until_their_seal_is_certified(ward, monkeypatch):
         ward.seal(50)
         ward.answer()
         ward.run(notifier.reached(ward.ledger._nodes.height))
-        assert not ward.run(node.upkeep._review("test", ward.day))
+        assert not ward.run(node.policy.repair("test", ward.day))
         assert 10 in ward.values("clinic")
     ward.review("clinic")
     assert ward.values("clinic") == [50, 51, 52]
@@ -436,7 +436,7 @@ def test_time_ends_stagings_days_and_the_wait_for_a_seal_but_nothing_else(ledger
     sealed.review("clinic")
     kept.run(ledger._nodes.skip_to(ledger._nodes.now_us + 8 * 86_400_000_000))  # without a block
     for member in ("clinic", "insurer"):
-        kept.run(kept.node(member).upkeep._start_due_work())
+        kept.run(kept.node(member).policy.schedule_due_work())
         kept.until_it_has(member, [10, 11, 12])
         expiring.until_it_has(member, [])
         disputed.review(member)
@@ -447,7 +447,7 @@ def test_time_ends_stagings_days_and_the_wait_for_a_seal_but_nothing_else(ledger
     (segment,) = (it for it in sealed.copies("insurer") if not it.label.id.is_seal)
     newcomer.held.store.destroy(sealed.day, segment.label.id.name, segment)
     assert sealed.review("insurer")
-    obstacles = newcomer.upkeep.obstacles
+    obstacles = newcomer.policy.days.obstacles
     until(lambda: sealed.review("insurer") and sealed.day not in obstacles, "it does not warn")
     kept.review("clinic")
     assert "nobody has sealed them" in " ".join(kept.node("clinic").warnings())

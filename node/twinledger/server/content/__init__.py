@@ -1,9 +1,14 @@
-"""Detached content: the bytes of private properties and files, which only their holders have.
+"""Private values and files, whose bytes only their holders have. The ledger has a commitment.
 
-The ledger says who may hold what; this folder makes the node's content store agree with it. All of
-it follows from the state, never from blocks, and no fault here stops the node or delays consensus.
+``replication`` does the background work. This folder has what is particular to values and files.
 
-Read in this order: `authorization` (who may stage, read and fetch), `holdings` (the store as the
-event loop uses it, with its bounds), `staging` (content from a client), `transfers` (content
-between nodes, and its destruction), `alarms`.
+Read in this order:
+
+    transfers: builds the parts; the services call it.
+    authorization: who may stage, read and fetch a version.
+    staging: takes a version from its author.
+    held: reads the stored versions.
+    policy: tells the replicator what to fetch, erase and confirm.
+    fetching: copies a version from another holder, chunk by chunk.
+    store_diff, erasing: compare the store with the state, and destroy what must go.
 """

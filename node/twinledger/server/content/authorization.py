@@ -5,11 +5,9 @@ found only by its twin, path and author too, and staged content only by the read
 author named.
 """
 
-from typing import Final
-
 from twinledger.core.consortium.identities import IdentityRecord, find_identity
 from twinledger.core.consortium.members import load_consortium
-from twinledger.core.ledger.content.reference import STAGING_US_MAX, Reference, Staged, content_path
+from twinledger.core.ledger.content.reference import Reference, Staged, content_path
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import MemberName, TwinId
 from twinledger.core.ledger.state import CountedState, StateView
@@ -21,9 +19,7 @@ from twinledger.core.twins.operations.content import check_put
 from twinledger.core.twins.operations.guard import Guard
 from twinledger.core.twins.reading import load_active_twin
 from twinledger.core.twins.visibility import Visibility
-
-_CLOCK_SLACK_US: Final = 300_000_000
-"""How far the author's clock may be ahead of this node's, for the longest staging."""
+from twinledger.server.replication.uploads import require_expiry
 
 
 def require_staging(
@@ -56,12 +52,6 @@ def require_offer(
     if author is None or author.revoked:
         raise LedgerError(Code.ACCESS_DENIED, f"{reference.author} is unknown or revoked")
     _require_put(state, staged, author, now_us)
-
-
-def require_expiry(expires_at_us: int, now_us: int) -> None:
-    """Refuses a staging that has expired, or would last too long."""
-    if not now_us < expires_at_us <= now_us + STAGING_US_MAX + _CLOCK_SLACK_US:
-        raise LedgerError(Code.BAD_REQUEST, "a staging must expire within the next day")
 
 
 def _require_put(state: CountedState, staged: Staged, author: IdentityRecord, now_us: int) -> None:

@@ -1,15 +1,14 @@
 """Fetches a version from its other holders, and mends one that is damaged.
 
 Nothing is stored before it is checked: the header against the reference, each chunk against the
-header. So a holder that lies or falls silent costs only time, and the next one continues where it
-stopped. It is asked last from then on, until another fails. So is one that sends slowly, and after
-a turn it must let the next one try.
+header. So when a holder lies or falls silent, the next one continues where it stopped. A holder
+that sends slowly must let the next one try after a turn.
 """
 
 import logging
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import aclosing, nullcontext
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -21,8 +20,10 @@ from twinledger.core.ledger.names import MemberName
 from twinledger.core.twins.content.records import find_content, find_version
 from twinledger.core.twins.content.rights import may_hold
 from twinledger.server.content.authorization import require_peer
-from twinledger.server.content.channels import HolderChannels, Lane
-from twinledger.server.content.holdings import Holdings
+from twinledger.server.content.held import HeldVersions
+from twinledger.server.replication.channels import HolderChannels, Lane
+from twinledger.server.replication.fetching import Attempt, fetch_from_holders
+from twinledger.server.replication.holdings import Holdings
 from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.server.storage.content.store import Item
 from twinledger.v1.content_service_pb2 import ReadContentRequest
@@ -80,6 +81,7 @@ class Fetcher:
     """Copies versions into this node's store. Used by the event loop only."""
 
     holdings: Holdings
+    held: HeldVersions
     channels: HolderChannels
     hello: Callable[[], PeerHello]
     _liars: set[MemberName] = field(default_factory=set)
@@ -93,23 +95,23 @@ class Fetcher:
         """
         holdings, reasons = self.holdings, dict[MemberName, Code]()
         listing = await holdings.run(reference.member, holdings.store.find, reference)
-        if listing is not None and listing.complete and reference not in holdings.damaged:
+        if listing is not None and listing.complete and reference not in self.held.damaged:
             return
         others = await holdings.check(reference.member, partial(self._other_holders, reference))
         lane = Lane.FETCH_FILE if reference.is_file else Lane.FETCH_VALUE
-        others.sort(key=lambda member: member != reference.member)  # the author's had it first
-        waiting = self.channels.reliable_first(others)
-        while waiting:
-            source = waiting.pop(0)
+
+        async def ask(holder: MemberName) -> Attempt:
             try:
-                async with nullcontext() if urgent else self.channels.lane(source, lane):
-                    if await self._take_turn(Copying(reference=reference, source=source)):
-                        return
-                waiting.append(source)
+                is_complete = await self._take_turn(Copying(reference=reference, source=holder))
             except SourceError as error:
-                reasons[source] = error.code
-                self.channels.failed(source)
-        raise _unobtainable(reference, reasons)
+                reasons[holder] = error.code
+                return Attempt.FAULTY
+            return Attempt.COMPLETE if is_complete else Attempt.TURN_OVER
+
+        if not await fetch_from_holders(
+            self.channels, others, ask, author=reference.member, lane=None if urgent else lane
+        ):
+            raise _unobtainable(reference, reasons)
 
     async def copy(self, copying: Copying) -> None:
         """Copies what this node lacks of a version from one holder, and makes it durable.
@@ -124,7 +126,7 @@ class Fetcher:
     async def _take_turn(self, copying: Copying) -> bool:
         """Copies as `copy` does, but a slow holder's turn ends. Returns whether all is here."""
         holdings, reference = self.holdings, copying.reference
-        async with holdings.writing(reference):
+        async with self.held.writing(reference):
             await self._require_permit(copying)
             item = await holdings.run(reference.member, self._resume, copying)
             damaged = await self._damaged_chunks(item) if item is not None else []
@@ -135,7 +137,7 @@ class Fetcher:
                 if item is None:
                     return False
             await holdings.run(reference.member, item.finish)
-            holdings.damaged.discard(reference)
+            self.held.damaged.discard(reference)
             await self._require_permit(copying)
             return True
 
@@ -161,7 +163,7 @@ class Fetcher:
 
     def _begin(self, copying: Copying, header: bytes) -> Item:
         permit = partial(self._permit, copying)
-        return self.holdings.begin(copying.reference, header, copying.staged, permit)
+        return self.held.begin(copying.reference, header, copying.staged, permit)
 
     def _resume(self, copying: Copying) -> Item | None:
         """Returns the item that an earlier attempt left, with its staging renewed. Blocks."""
@@ -179,7 +181,7 @@ class Fetcher:
     async def _damaged_chunks(self, item: Item) -> list[int]:
         """Returns the chunks that no longer decrypt, of an item that was reported as damaged."""
         run, party = self.holdings.run, item.reference.member
-        if item.reference not in self.holdings.damaged:
+        if item.reference not in self.held.damaged:
             return []
         count = await run(party, lambda: item.chunks)
         return [index for index in range(count) if not await run(party, _is_intact, item, index)]

@@ -4,50 +4,24 @@ The author's rights are checked against fresh state before anything is written, 
 each block. Chunks that arrived stay when a call breaks off, so the next call continues there.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Final
 
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.ledger.content.reference import Staged
-from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.twins.content.rights import holders_of
 from twinledger.server.calls.authentication import Caller, visibility_of
 from twinledger.server.content.authorization import require_staging
-from twinledger.server.content.holdings import Holdings
-from twinledger.server.content.offering import with_progress
 from twinledger.server.content.transfers import Transfers
+from twinledger.server.replication.holdings import Holdings
+from twinledger.server.replication.offering import with_progress
+from twinledger.server.replication.uploads import next_request, wanted_copies
 from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.server.storage.content.store import Item
 from twinledger.v1 import content_service_pb2 as pb
-from twinledger.v1.segment_service_pb2 import StageSegmentRequest
-
-MESSAGE_S: Final = 60.0
-"""The deadline for each message of the author: enough for a chunk at 150 kbit/s."""
-_COPIES: Final = 2
-"""The default. One lost disk then loses nothing that was acknowledged."""
 
 Requests = AsyncIterator[pb.StageContentRequest]
-
-
-async def next_request[Request: (pb.StageContentRequest, StageSegmentRequest)](
-    requests: AsyncIterator[Request], part: str
-) -> Request:
-    """Returns the next message, which must have this part.
-
-    Raises:
-        LedgerError: BAD_REQUEST or REQUEST_TIMEOUT.
-    """
-    try:
-        async with asyncio.timeout(MESSAGE_S):
-            request = await anext(requests, None)
-    except TimeoutError:
-        raise LedgerError(Code.REQUEST_TIMEOUT, f"{MESSAGE_S:g} s") from None
-    if request is None or request.WhichOneof("part") != part:
-        raise LedgerError(Code.BAD_REQUEST, f"a {part} was expected next")
-    return request
 
 
 @dataclass(slots=True)
@@ -71,7 +45,12 @@ class Staging:
         await holdings.fresh()
         copies = wanted_copies(copies, await holdings.check(self.caller.sender, self._permit))
         item = await holdings.run(
-            self.caller.sender, holdings.begin, reference, header, self.staged, self._permit
+            self.caller.sender,
+            self.transfers.held.begin,
+            reference,
+            header,
+            self.staged,
+            self._permit,
         )
         self._chunks = await holdings.run(self.caller.sender, lambda: item.chunks)
         yield pb.StageContentResponse(chunks=self._chunks)
@@ -81,7 +60,7 @@ class Staging:
                 yield pb.StageContentResponse(chunks=count)
         yield pb.StageContentResponse(chunks=self._chunks, holders=[holdings.member])
         if copies > 1:
-            async with aclosing(self.transfers.replicate(self.staged, copies)) as progress:
+            async with aclosing(self.transfers.offer(self.staged, copies)) as progress:
                 async for response in progress:
                     yield response
 
@@ -92,7 +71,8 @@ class Staging:
         require_staging(state, self.staged, visibility.reader, own, visibility.time_us)
         self._checked_height = state.applied_height or 0
         consortium = load_consortium(state)
-        return sum(consortium.member(each) is not None for each in holders_of(self.staged.readers))
+        holders = holders_of(self.staged.readers)
+        return sum(consortium.member(holder) is not None for holder in holders)
 
     async def _receive(self, item: Item, requests: Requests) -> None:
         holdings, sender = self.holdings, self.caller.sender
@@ -107,11 +87,3 @@ class Staging:
     async def _check_again(self) -> None:
         if self.holdings.notifier.height > self._checked_height:
             await self.holdings.check(self.caller.sender, self._permit)
-
-
-def wanted_copies(wanted: int, holders: int) -> int:
-    """Returns how many holders must have something that is staged; 0 asks for the default."""
-    if wanted > holders:
-        detail = f"{wanted} copies need as many members among the readers, and there are {holders}"
-        raise LedgerError(Code.BAD_REQUEST, detail)
-    return wanted or min(_COPIES, holders)

@@ -1,27 +1,19 @@
-"""Moves content between nodes, and destroys it. The services call this module.
-
-Behind it, in the order of reading: `channels` (calls to other holders), `offering` (staged content
-to them), `fetching` (content from them), `store_diff` (store against state), `reconciling` (the
-background work, queued in `retry_queue`) and `statements`.
-"""
+"""The entry to private values and files: builds their parts, which the services call."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Collection, Sequence
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Final
 
-from twinledger.consensus import NodeId
-from twinledger.core.consortium.members import load_consortium
 from twinledger.core.ledger.content.reference import Reference, Staged
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.twins.content.rights import holders_of
-from twinledger.server.content.channels import HolderChannels, Lane
 from twinledger.server.content.fetching import Fetcher
-from twinledger.server.content.holdings import Holdings
-from twinledger.server.content.offering import Offering
-from twinledger.server.content.reconciling import Reconciler
-from twinledger.server.content.statements import Statements
-from twinledger.server.peers.dialling import Dialling
+from twinledger.server.content.held import HeldVersions
+from twinledger.server.content.policy import ContentPolicy
+from twinledger.server.replication.channels import HolderChannels, Lane
+from twinledger.server.replication.holdings import Holdings
+from twinledger.server.replication.offering import Offering
 from twinledger.server.resources import Resources
 from twinledger.system.rpc import cancel_and_wait
 from twinledger.v1.content_service_pb2 import StageContentResponse
@@ -32,45 +24,28 @@ URGENT_MAX: Final = 4
 
 
 class Transfers:
-    """The transfers of one node. Used by the event loop only."""
+    """The private values and files of one node. Used by the event loop only."""
 
-    def __init__(self, holdings: Holdings, resources: Resources) -> None:
-        """Builds the parts. They reach no other node before `follow`."""
-        self._holdings, self._hello = holdings, resources.hello
-        self.channels = channels = HolderChannels(lambda: load_consortium(holdings.chain.newest))
-        self.fetcher = Fetcher(holdings=holdings, channels=channels, hello=resources.hello)
-        self.reconciler: Reconciler = Reconciler(
-            holdings,
-            self.fetcher,
-            lambda content: self.statements.collect(content),  # noqa: PLW0108
+    def __init__(self, holdings: Holdings, channels: HolderChannels, resources: Resources) -> None:
+        self._holdings = holdings
+        self._channels = channels
+        self._hello = resources.hello
+        self.held = HeldVersions(holdings, self._schedule_repair)
+        self.fetcher = Fetcher(
+            holdings=holdings, held=self.held, channels=channels, hello=resources.hello
         )
-        self.statements: Statements = Statements(
-            holdings=holdings,
-            channels=channels,
-            reconciler=self.reconciler,
-            hello=resources.hello,
-            witness_key=resources.keys.witness,
-        )
+        self.policy = ContentPolicy(self.fetcher, resources.keys.witness)
+        self.statements = self.policy.replicator.statements
         self._urgent: dict[Reference, asyncio.Task[None]] = {}
 
     async def run(self) -> None:
-        """Does all background work until it is cancelled, and then closes the channels."""
+        """Does all background work until it is cancelled."""
         try:
-            await self.reconciler.run()
+            await self.policy.run()
         finally:
-            await self.statements.retries.close()
             await cancel_and_wait(*self._urgent.values())
-            await self.channels.close()
 
-    def follow(self, diallings: Sequence[tuple[NodeId, Dialling]]) -> None:
-        """Sets the other nodes, and how they are dialled."""
-        self.channels.follow(diallings)
-
-    def executed(self, written: Collection[bytes]) -> None:
-        """Notes the state keys that a block wrote."""
-        self.reconciler.executed(written)
-
-    async def replicate(self, staged: Staged, copies: int) -> AsyncGenerator[StageContentResponse]:
+    async def offer(self, staged: Staged, copies: int) -> AsyncGenerator[StageContentResponse]:
         """Yields progress until `copies` members have staged content, this one included.
 
         Raises:
@@ -79,7 +54,7 @@ class Transfers:
         holdings, reference = self._holdings, staged.reference
         item = await holdings.run(reference.member, holdings.store.open, reference)
         offering = Offering(
-            channels=self.channels,
+            channels=self._channels,
             request=lambda: OfferContentRequest(
                 hello=self._hello(),
                 content=staged.to_message(),
@@ -89,7 +64,7 @@ class Transfers:
             chunk_count=item.header.chunk_count,
             own=holdings.member,
         )
-        others = self.channels.reliable_first(holders_of(staged.readers) - {holdings.member})
+        others = self._channels.reliable_first(holders_of(staged.readers) - {holdings.member})
         async with aclosing(offering.run(others, copies)) as steps:
             async for step in steps:
                 yield step
@@ -102,7 +77,7 @@ class Transfers:
         """
         task = self._urgent.get(reference)
         if task is None:
-            if sum(each.is_file == reference.is_file for each in self._urgent) >= URGENT_MAX:
+            if sum(other.is_file == reference.is_file for other in self._urgent) >= URGENT_MAX:
                 await self.fetcher.fetch(reference)  # the background work continues this one
                 return
             task = asyncio.create_task(self.fetcher.fetch(reference, urgent=True), name="content")
@@ -112,6 +87,10 @@ class Transfers:
         if task.cancelled():
             raise LedgerError(Code.STOPPING, "this node is shutting down")
         task.result()
+
+    def _schedule_repair(self, reference: Reference) -> None:
+        route = self.policy.route(reference)
+        self.policy.replicator.schedule_repair(route.repair_party, route.group)
 
     def _forget(self, reference: Reference) -> None:
         task = self._urgent.pop(reference)

@@ -1,15 +1,17 @@
-"""The node as a holder of private series. The specification is ``docs/formats/segments.md``.
+"""Private series, as the segments that their holders store. See ``docs/formats/segments.md``.
 
-It shares the threads, the channels and the folders of ``content``. As there, blocks only say where
-to look, the state says what is right, and no fault stops the node or delays consensus.
+``replication`` does the background work. This folder has what is particular to segments.
 
-In threads: `entries` (which segments a day has), `losses` (which bindings a member has lost),
-`held` (what readers get), `copies` (storing, erasing and sending files), `reviewing` (what a day
-lacks, and what it no longer needs). On the event loop: `exchange` (calls between holders),
-`staging`, `upkeep` (the background work), `confirming` with `mirrors` (statements), `serving` (the
-calls of mirrors), `keeping` (all together). ``reading`` answers readers.
+Read in this order:
 
-Store and upkeep differ from those of ``content``, where the state names each version, its bytes
-never change, and it is destroyed whole. Here the state has only a day's digest, an erasure packs a
-file again, copies differ between holders, and a seal replaces other files.
+    keeping: builds the parts; the services call it.
+    staging: takes a segment from its author, or from the holder that offers it.
+    policy: tells the replicator what to fetch, erase and confirm.
+    repairing, reviewing: compare a day with the state, fetch what it lacks, and drop the rest.
+    exchange: moves files and entries between holders.
+    copies: stores, erases and sends files, without the bindings that a member has lost (`losses`).
+    held, entries: the stored files, and the list of each day's segments.
+    serving, mirrors: the calls of the member's mirrors, and how far each mirror has erased.
+    lone_clock: the time by which days expire on a ledger with one node.
+    reading: answers readers, with proofs.
 """

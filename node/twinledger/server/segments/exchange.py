@@ -18,8 +18,9 @@ from twinledger.core.ledger.names import IdentityName, MemberName, member_of
 from twinledger.core.segments.files import SEAL, SEGMENT, erased_limits
 from twinledger.core.twins.private.days import Day, Seal, find_day
 from twinledger.server.calls.readers import lift_limits
-from twinledger.server.content.channels import HolderChannels, Lane
-from twinledger.server.content.holdings import FRESH_S, Holdings
+from twinledger.server.replication.channels import HolderChannels, Lane
+from twinledger.server.replication.fetching import Attempt, fetch_from_holders
+from twinledger.server.replication.holdings import FRESH_S, Holdings
 from twinledger.server.segments.copies import Copies
 from twinledger.server.segments.entries import BLOCKS_AT_ONCE, search_blocks
 from twinledger.server.segments.held import HeldSegments, Source, file_id, holders
@@ -76,33 +77,32 @@ class Exchange:
                         return True
                     self._remember(file, lost.height)
             others = await holdings.check(party, partial(self.other_holders, day))
-            others.sort(key=lambda member: member != label.payer)  # the author's had it first
-            for member in self.channels.reliable_first(others):
-                if (file, member) not in self.in_vain and await self._try(member, label):
-                    return True
-        return False
+            return await fetch_from_holders(
+                self.channels,
+                [member for member in others if (file, member) not in self.in_vain],
+                partial(self._ask, label),
+                author=label.payer,
+                lane=Lane.FETCH_FILE if file.is_seal else Lane.FETCH_VALUE,
+            )
 
     def other_holders(self, day: DayId, state: ChainReader) -> list[MemberName]:
         """Returns the other members that hold a day, in a thread."""
         members = holders(state, self.held.require(state, day))
         return [each for each in members if each != self.holdings.member]
 
-    async def _try(self, member: MemberName, label: CopyLabel) -> bool:
+    async def _ask(self, label: CopyLabel, member: MemberName) -> Attempt:
         holdings, party = self.holdings, party_of(label)
-        lane = Lane.FETCH_FILE if label.id.is_seal else Lane.FETCH_VALUE
         try:
-            async with self.channels.lane(member, lane):
-                with closing(await holdings.run(party, self.held.store.draft, label)) as draft:
-                    copy = await self.download(member, label, draft)
-                    if await holdings.run(party, self.copies.accept, copy):
-                        return True
+            with closing(await holdings.run(party, self.held.store.draft, label)) as draft:
+                copy = await self.download(member, label, draft)
+                if await holdings.run(party, self.copies.accept, copy):
+                    return Attempt.COMPLETE
         except LedgerError as error:
             if error.code is not Code.CONTENT_MISMATCH:
-                return False
+                return Attempt.UNAVAILABLE
             holdings.alarms.refused(error)
-        self.channels.failed(member)
         self._remember(label.id, member)
-        return False
+        return Attempt.FAULTY
 
     def _remember(self, file: FileId, whose: MemberName | int) -> None:
         if len(self.in_vain) < _REMEMBERED_MAX:

@@ -21,7 +21,7 @@ from twinledger.core.twins.private.collections import (
 )
 from twinledger.core.twins.private.days import Day, Seal, SegmentEntry, chain_links, find_day
 from twinledger.server.calls.readers import check_read
-from twinledger.server.content.holdings import Holdings
+from twinledger.server.replication.holdings import Holdings
 from twinledger.server.segments.entries import Entries
 from twinledger.server.segments.lone_clock import LoneClock
 from twinledger.server.segments.losses import Losses

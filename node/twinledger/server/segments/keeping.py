@@ -1,4 +1,4 @@
-"""Builds the parts that hold segments, runs their background work, and reports on them."""
+"""The entry to private series: builds their parts, and reports on them to the operator."""
 
 import asyncio
 from collections import Counter
@@ -8,18 +8,17 @@ from typing import Final
 
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import LedgerError
-from twinledger.server.content.channels import HolderChannels
-from twinledger.server.content.holdings import Holdings
+from twinledger.server.replication.channels import HolderChannels
+from twinledger.server.replication.holdings import Holdings
 from twinledger.server.resources import Resources
-from twinledger.server.segments.confirming import Confirming
 from twinledger.server.segments.copies import Copies
 from twinledger.server.segments.entries import Entries
 from twinledger.server.segments.exchange import Exchange
 from twinledger.server.segments.held import HeldSegments, Source
 from twinledger.server.segments.lone_clock import LoneClock
+from twinledger.server.segments.policy import SegmentPolicy
 from twinledger.server.segments.serving import Serving
 from twinledger.server.segments.staging import Staging
-from twinledger.server.segments.upkeep import Upkeep
 from twinledger.server.storage.content.segment_files import DayId
 from twinledger.v1.operator_service_pb2 import HeldSeries
 
@@ -48,59 +47,50 @@ class Segments:
             channels=channels,
             hello=resources.hello,
         )
-        self.upkeep = Upkeep(exchange, self._changed)
-        self.staging = Staging(exchange, self.upkeep)
-        self.confirming = Confirming(exchange, self.upkeep, resources.keys.witness)
-        self.serving = Serving(holdings, held, exchange, self.upkeep, self.confirming)
-
-    async def run(self) -> None:
-        """Does all background work until it is cancelled."""
-        try:
-            await self.upkeep.run()
-        finally:
-            await self.confirming.retries.close()
+        self.policy = SegmentPolicy(exchange, resources.keys.witness)
+        self.statements = self.policy.replicator.statements
+        self.staging = Staging(exchange, self.policy.days)
+        self.serving = Serving(holdings, held, exchange, self.policy)
 
     async def obtain(self, collection: str, day: int) -> None:
         """Waits briefly until this node has tried to fetch all that is committed of a day."""
-        await self.upkeep.obtain(DayId(collection, day))
+        await self.policy.obtain(DayId(collection, day))
 
     def _lacks(self, day: DayId, source: Source | None) -> None:
-        self._loop.call_soon_threadsafe(self.upkeep.want, day, source)
-
-    def _changed(self, collection: str) -> None:
-        self.confirming.collect(collection)
+        self._loop.call_soon_threadsafe(self.policy.want, day, source)
 
     def status(self) -> HeldSeries | None:
         """Returns the counts for the node's status; None if it holds no collection."""
-        upkeep = self.upkeep
-        if not upkeep.erased:
+        policy = self.policy
+        if not policy.erased:
             return None
-        late = {name for name, mirrors in self.confirming.late.items() if mirrors}
+        late = {name for name, mirrors in policy.late_mirrors.items() if mirrors}
         return HeldSeries(
-            collections=len(upkeep.erased),
+            collections=len(policy.erased),
             stored_bytes=sum(self.held.store.usage().values()),
-            missing_files=sum(upkeep.missing.values()),
-            overdue_days=len(upkeep.obstacles),
-            unconfirmed_erasures=len(upkeep.unerased | late),
+            missing_files=sum(policy.days.missing.values()),
+            overdue_days=len(policy.days.obstacles),
+            unconfirmed_erasures=len(policy.unerased | late),
         )
 
     def warnings(self) -> Iterator[str]:
         """Yields a sentence for each alarm. Like those of content, they name no twin."""
-        upkeep, store = self.upkeep, self.held.store
-        if count := sum(upkeep.missing.values()):
+        policy, store = self.policy, self.held.store
+        if count := sum(policy.days.missing.values()):
             yield f"Files of private series that this node lacks, and keeps asking for: {count}."
         if count := len(self.held.damaged):
             yield f"Files of private series that are damaged; check this node's disk: {count}."
-        if upkeep.unerased:
+        if policy.unerased:
             yield "This node could not erase private samples. Check the free space of its disks."
-        if self.held.lone_clock.doubted_us and any(it.first_day for it in upkeep.erased.values()):
+        has_expiry = any(erased.first_day for erased in policy.erased.values())
+        if has_expiry and self.held.lone_clock.doubted_us:
             yield (
                 "The date has leapt by more than a day, so no private samples expire for one day."
                 " If this machine's clock is wrong, set it now."
             )
-        for obstacle, count in Counter(upkeep.obstacles.values()).items():
+        for obstacle, count in Counter(policy.days.obstacles.values()).items():
             yield f"Days of private series keep their segments ({count}), because {obstacle.value}."
-        for mirror in sorted({it for late in self.confirming.late.values() for it in late}):
+        for mirror in sorted({mirror for late in policy.late_mirrors.values() for mirror in late}):
             if " " not in mirror:  # only its identity is known
                 yield (
                     f"An erasure waits for {mirror}, which has not called this node. Start that"

@@ -14,12 +14,11 @@ from twinledger.core.twins.private.collections import find_collection
 from twinledger.core.twins.private.days import find_day
 from twinledger.server.calls.authentication import Caller, visibility_of
 from twinledger.server.calls.methods import MAX_PAGE
-from twinledger.server.content.holdings import Holdings
-from twinledger.server.segments.confirming import Confirming
+from twinledger.server.replication.holdings import Holdings
 from twinledger.server.segments.exchange import Exchange
 from twinledger.server.segments.held import HeldSegments, Source
 from twinledger.server.segments.mirrors import MirrorWord
-from twinledger.server.segments.upkeep import Upkeep
+from twinledger.server.segments.policy import SegmentPolicy
 from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.server.storage.content.segment_files import Copy, DayId
 from twinledger.v1 import segment_service_pb2 as pb
@@ -32,8 +31,7 @@ class Serving:
     holdings: Holdings
     held: HeldSegments
     exchange: Exchange
-    upkeep: Upkeep
-    confirming: Confirming
+    policy: SegmentPolicy
 
     async def entries(
         self, request: pb.ListSegmentsRequest, caller: Caller
@@ -42,8 +40,9 @@ class Serving:
         day = DayId(request.collection, request.day)
 
         def page(state: ChainReader) -> pb.ListSegmentsResponse:
-            visibility, it = visibility_of(caller, state), find_collection(state, day.collection)
-            is_allowed = visibility.whole or reads_collection(visibility.reader, it)
+            visibility = visibility_of(caller, state)
+            collection = find_collection(state, day.collection)
+            is_allowed = visibility.whole or reads_collection(visibility.reader, collection)
             if day.collection and not is_allowed:  # an empty name is everybody's SERIES_NOT_BOUND
                 raise LedgerError(Code.ACCESS_DENIED, "only its readers may list a collection")
             self.held.require(state, day)
@@ -64,7 +63,7 @@ class Serving:
             self.held.require(state, day)
             copy = self.held.copy(day, self._source(state, day, request))
             if request.mirror:
-                self.confirming.mirrors.add(request.mirror, caller.record.identity)
+                self.policy.mirrors.add(request.mirror, caller.record.identity)
             return copy
 
         self._require_own(caller)
@@ -83,23 +82,23 @@ class Serving:
         self._require_own(caller)
         if request.retired and caller.record.role is not Role.ADMIN:
             raise LedgerError(Code.ACCESS_DENIED, "only an admin may retire a mirror")
-        holdings, confirming = self.holdings, self.confirming
+        holdings, policy = self.holdings, self.policy
         time_us = await holdings.run(caller.sender, self.held.time_us)
-        if request.retired or self.upkeep.erased or not self.upkeep.has_passed:
+        if request.retired or policy.erased or not policy.has_passed:
             await holdings.notifier.reached(request.height)  # nobody confirms in advance
             await holdings.check(caller.sender, partial(self._require_mirror, request, caller))
             word = MirrorWord(caller.record.identity, request.height, min(request.time_us, time_us))
             kept = None if request.retired else word
-            await holdings.run(caller.sender, confirming.mirrors.set, request.mirror, kept)
-            for name in [name for name, late in confirming.late.items() if late]:
-                confirming.collect(name)
+            await holdings.run(caller.sender, policy.mirrors.set, request.mirror, kept)
+            for name in [name for name, late in policy.late_mirrors.items() if late]:
+                policy.schedule_collection(name)
         return pb.ConfirmErasuresResponse(time_us=time_us)
 
     def _require_mirror(
         self, request: pb.ConfirmErasuresRequest, caller: Caller, state: ChainReader
     ) -> None:
         """Refuses an auditor that speaks for the mirror of another valid identity."""
-        word, own = self.confirming.mirrors.words().get(request.mirror), caller.record
+        word, own = self.policy.mirrors.words().get(request.mirror), caller.record
         known = find_identity(state, names.IdentityName(word.identity)) if word else None
         if (
             known
@@ -128,7 +127,7 @@ class Serving:
         with self.holdings.stream(caller.sender):
             await self.holdings.notifier.reached(request.min_height)
             await self.holdings.check(caller.sender, permit)
-            answers = await self.confirming.gather(request.collection)
+            answers = await self.policy.replicator.statements.gather(request.collection)
         return pb.GetCollectionStatusResponse(holders=answers)
 
     def _require_own(self, caller: Caller) -> None:
@@ -152,5 +151,5 @@ class Serving:
         """Runs a read; if something is lacking, again after an attempt to fetch it."""
         with suppress_codes(Code.CONTENT_UNAVAILABLE):
             return await self.holdings.check(caller.sender, read)
-        await self.upkeep.obtain(day)
+        await self.policy.obtain(day)
         return await self.holdings.check(caller.sender, read)

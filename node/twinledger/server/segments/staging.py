@@ -18,12 +18,11 @@ from twinledger.core.ledger.names import MemberName
 from twinledger.core.segments.files import SEAL, SEGMENT
 from twinledger.core.twins.operations.segments import check_commit, check_seal
 from twinledger.server.calls.authentication import Caller
-from twinledger.server.content.authorization import require_expiry
-from twinledger.server.content.channels import NEXT_ANSWER_S, Lane
-from twinledger.server.content.offering import Offering, with_progress
-from twinledger.server.content.staging import next_request, wanted_copies
+from twinledger.server.replication.channels import NEXT_ANSWER_S, Lane
+from twinledger.server.replication.offering import Offering, with_progress
+from twinledger.server.replication.uploads import next_request, require_expiry, wanted_copies
 from twinledger.server.segments.exchange import Exchange, party_of
-from twinledger.server.segments.upkeep import Upkeep
+from twinledger.server.segments.repairing import Days
 from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.server.storage.content.segment_files import CopyLabel, DayId, Draft, FileId
 from twinledger.v1 import segment_service_pb2 as pb
@@ -38,7 +37,7 @@ class Staging:
     """The stagings of one node. Used by the event loop only."""
 
     exchange: Exchange
-    upkeep: Upkeep
+    days: Days
 
     async def stage(
         self, requests: AsyncIterator[pb.StageSegmentRequest], caller: Caller
@@ -67,7 +66,7 @@ class Staging:
                 async with aclosing(with_progress(keeping, pb.StageSegmentResponse)) as progress:
                     async for response in progress:
                         yield response
-            self.upkeep.staged(label)
+            self.days.note_staged(label)
             if copies == 1:
                 yield pb.StageSegmentResponse(holders=[holdings.member])
             others = self.exchange.channels.reliable_first(others)
@@ -84,7 +83,7 @@ class Staging:
 
         async def fetch() -> None:
             copy, is_seal = await exchange.download(member, label, draft), label.id.is_seal
-            self.upkeep.staged(label)
+            self.days.note_staged(label)
             # The writer does not wait while every page of a seal is checked.
             accept = partial(exchange.copies.accept, copy, check_later=is_seal)
             if not await holdings.run(party_of(label), accept) and not is_seal:

@@ -28,10 +28,11 @@ from twinledger.core.twins.visibility import Visibility
 from twinledger.server.calls.authentication import Caller, visibility_of
 from twinledger.server.calls.methods import FIELDS, LISTS, MAX_PAGE, Audience, error_message, rpc
 from twinledger.server.content.authorization import load_content, require_reader
-from twinledger.server.content.holdings import Holdings
-from twinledger.server.content.staging import Requests, Staging, next_request
+from twinledger.server.content.staging import Requests, Staging
 from twinledger.server.content.store_diff import TwinPath
 from twinledger.server.content.transfers import Transfers
+from twinledger.server.replication.holdings import Holdings
+from twinledger.server.replication.uploads import next_request
 from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.v1 import content_service_pb2 as pb
 
@@ -90,7 +91,9 @@ class ContentService:
             if listing is None or not listing.complete:
                 for error in (await self._obtain([reference])).values():
                     raise error
-            parts = holdings.parts(sender, reference, request.first_chunk, permit, stay_fresh=False)
+            parts = self.transfers.held.parts(
+                sender, reference, request.first_chunk, permit, stay_fresh=False
+            )
             async with aclosing(parts):
                 yield pb.ReadContentResponse(header=await anext(parts))
                 async for chunk in parts:
@@ -117,7 +120,7 @@ class ContentService:
                 errors = await self._obtain(opened.lacking)
             opened = await holdings.check(caller.sender, open_all)
         for reference in opened.damaged:
-            holdings.note_damage(reference)
+            self.transfers.held.note_damage(reference)
         return pb.ReadHeadersResponse(contents=opened.contents)
 
     @rpc(Audience.PER_CALLER, FIELDS)
@@ -171,7 +174,7 @@ class ContentService:
                 held = self._open(visibility.state, reference)
                 if held is None:
                     opened.lacking.add(reference)
-                    error = fetch_errors.get(reference) or self.holdings.lacking(reference)
+                    error = fetch_errors.get(reference) or self.transfers.held.lacking(reference)
                     held = pb.HeldContent(error=error_message(error))
             except LedgerError as refusal:
                 if refusal.code is Code.CONTENT_DAMAGED:

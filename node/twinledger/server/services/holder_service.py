@@ -20,12 +20,12 @@ from twinledger.core.ledger.names import MemberName
 from twinledger.server.calls.cpu_quota import CpuQuota
 from twinledger.server.calls.methods import FIELDS, Audience, rpc
 from twinledger.server.content.authorization import require_offer
-from twinledger.server.content.channels import FIRST_ANSWER_S
 from twinledger.server.content.fetching import Copying
-from twinledger.server.content.holdings import Holdings
-from twinledger.server.content.offering import with_progress
 from twinledger.server.content.store_diff import TwinPath
 from twinledger.server.content.transfers import Transfers
+from twinledger.server.replication.channels import FIRST_ANSWER_S
+from twinledger.server.replication.holdings import Holdings
+from twinledger.server.replication.offering import with_progress
 from twinledger.server.resources import Resources
 from twinledger.server.segments.keeping import Segments
 from twinledger.server.services.peer_service import recognize
@@ -76,8 +76,8 @@ class HolderService:
         member = await self._admit(request.hello, certificate, read.min_height, fresh=True)
         reference = Reference.from_message(read.reference)
         with holdings.stream(member):
-            permit = holdings.permit_peer(reference, member)
-            stream = holdings.parts(member, reference, read.first_chunk, permit)
+            permit = self.transfers.held.permit_peer(reference, member)
+            stream = self.transfers.held.parts(member, reference, read.first_chunk, permit)
             async with aclosing(stream) as parts:
                 yield pb.FetchContentResponse(header=await anext(parts))
                 async for chunk in parts:
@@ -139,7 +139,7 @@ class HolderService:
         """Returns this node's statement on a collection."""
         member = await self._admit(request.hello, certificate, request.min_height, fresh=False)
         with self.holdings.stream(member):
-            signed = await self.segments.confirming.own(request.collection)
+            signed = await self.segments.statements.own(request.collection)
         return pb.GetCollectionStatementResponse(statement=signed)
 
     async def _admit(

@@ -18,7 +18,6 @@ from twinledger.server.calls.authentication import Caller
 from twinledger.server.calls.methods import FIELDS, Audience, rpc
 from twinledger.server.certifying import warnings as heads_warnings
 from twinledger.server.certifying.heads import Heads
-from twinledger.server.content.alarms import ContentAlarms
 from twinledger.server.listening.connections import ConnectionWatch
 from twinledger.server.monitoring import validity
 from twinledger.server.monitoring.clock_watch import block_time_warnings, clock_warnings
@@ -31,6 +30,7 @@ from twinledger.server.ordering.pool import Pool
 from twinledger.server.ordering.replica import Replica
 from twinledger.server.ordering.submission import Outcome
 from twinledger.server.peers.former_addresses import moved_warnings
+from twinledger.server.replication.alarms import ContentAlarms
 from twinledger.server.resources import Resources
 from twinledger.server.segments.keeping import Segments
 from twinledger.server.snapshots.archive import Archive

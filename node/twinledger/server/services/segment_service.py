@@ -8,7 +8,7 @@ from typing import ClassVar
 from twinledger.core.ledger.content.header import CHUNK_BYTES
 from twinledger.server.calls.authentication import Caller, visibility_of
 from twinledger.server.calls.methods import FIELDS, LISTS, TRANSACTIONS, Audience, rpc
-from twinledger.server.content.holdings import Holdings
+from twinledger.server.replication.holdings import Holdings
 from twinledger.server.segments.keeping import Segments
 from twinledger.server.segments.reading.excerpts import read_excerpt
 from twinledger.server.segments.reading.latest import LatestSearch, RuledOut

@@ -162,7 +162,7 @@ class HolderChannels:
         """Returns the connection to one of a member's nodes; after a failure, to its next one."""
         record = self.consortium().member(member)
         node_ids = [node.node_id for node in record.nodes] if record else []
-        connections = [self._connections[each] for each in node_ids if each in self._connections]
+        connections = [self._connections[node] for node in node_ids if node in self._connections]
         if not connections:
             raise LedgerError(Code.PEER_UNKNOWN, f"this node talks to no node of {member}")
         return connections[self._failures[member] % len(connections)]

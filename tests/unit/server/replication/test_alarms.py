@@ -1,7 +1,7 @@
 """The faults of content reach the operator, without what they were about."""
 
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.server.content.alarms import ALARM_S, ContentAlarms
+from twinledger.server.replication.alarms import ALARM_S, ContentAlarms
 
 
 def test_a_fault_is_logged_once_and_reported_until_it_has_not_recurred_for_a_while(caplog):

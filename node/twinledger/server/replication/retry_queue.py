@@ -22,7 +22,7 @@ WAITING_MAX: Final = 32_768
 """The tasks of one party that wait or pause. A member can commit to content that never comes."""
 
 
-logger = logging.getLogger("twinledger.server.content.chores")  # operators filter by this name
+logger = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import MemberName
-from twinledger.server.content.channels import NEXT_ANSWER_S, HolderChannels, Lane
+from twinledger.server.replication.channels import NEXT_ANSWER_S, HolderChannels, Lane
 from twinledger.system.rpc import RETRYABLE, cancel_and_wait
 from twinledger.v1.content_service_pb2 import StageContentResponse
 from twinledger.v1.holder_service_pb2 import (

@@ -4,8 +4,8 @@ import asyncio
 
 from tests.support.client.looped import looped, until
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.server.content import retry_queue as module
-from twinledger.server.content.retry_queue import RetryQueue
+from twinledger.server.replication import retry_queue as module
+from twinledger.server.replication.retry_queue import RetryQueue
 
 
 @looped

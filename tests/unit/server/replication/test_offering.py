@@ -12,9 +12,9 @@ from tests.support.ledger.refusals import refused
 from twinledger.core.consortium.members import load_consortium
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import MemberName
-from twinledger.server.content import offering
-from twinledger.server.content.channels import HolderChannels, Lane
-from twinledger.server.content.offering import Offering
+from twinledger.server.replication import offering
+from twinledger.server.replication.channels import HolderChannels, Lane
+from twinledger.server.replication.offering import Offering
 from twinledger.v1.holder_service_pb2 import OfferContentRequest, OfferContentResponse
 
 
