@@ -15,7 +15,9 @@ from collections.abc import Coroutine
 from contextlib import suppress
 from typing import Any, Final, Self, cast
 
-from twinledger.devnet.creation import HOST, free_ports, toml_of
+import tomli_w
+
+from twinledger.devnet.creation import HOST, free_ports
 from twinledger.devnet.layout import Layout
 
 _CLIENTS: Final = ""
@@ -178,7 +180,7 @@ class Links:
                 behind = f"{HOST}:{free_ports(1)[0]}"
                 self._links[_CLIENTS, near.name] = Link(behind, near.client_address)
                 text = text.replace(f'client = "{near.client_address}"', f'client = "{behind}"')
-            settings.write_text(f"{text}\n{toml_of({'peers': peers})}")
+            settings.write_text(f"{text}\n{tomli_w.dumps({'peers': peers})}")
         for link in self._links.values():
             await link.start()
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from unittest.mock import Mock
 
 import pytest
+import tomli_w
 from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from grpc_health.v1.health_pb2_grpc import HealthStub
 from prometheus_client.parser import text_string_to_metric_families
@@ -25,7 +26,6 @@ from tests.support.nodes.devnets import new_devnet
 from tests.support.nodes.single_node import channel, free_address
 from twinledger.client import Code, LedgerError, OperatedNode
 from twinledger.devnet.control import Devnet
-from twinledger.devnet.creation import toml_of
 from twinledger.devnet.layout import NodeEntry
 from twinledger.devnet.process import PROGRAM, child_environment
 from twinledger.server.maintenance.node_check import check_node
@@ -82,7 +82,7 @@ class Probed:
         config = self.devnet.process(self.node).config
         settings = tomllib.loads(config.read_text())
         settings["listen"] |= {"http": self.http, "peer": peer}
-        config.write_text(toml_of(settings))
+        config.write_text(tomli_w.dumps(settings))
 
     def check(self, *options: object) -> tuple[int, dict[str, tuple[str, str]]]:
         done = run("node", "check", "--config", self.devnet.process(self.node).config, *options)

@@ -1,6 +1,5 @@
 """Makes a devnet's folder: members, keys, ports, a genesis file, and each node's own folder."""
 
-import json
 import os
 import random
 import socket
@@ -10,6 +9,8 @@ from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 from typing import Final, TypeAlias
+
+import tomli_w
 
 from twinledger.consensus import NodeId
 from twinledger.core.consortium.files.genesis import Genesis, build
@@ -181,15 +182,7 @@ def _make_node(path: Path, node: NodeEntry, raw: bytes, settings: Settings) -> N
         "allowance": {"default_mib": MIB_OF_A_NEW_NODE},
         **settings,
     }
-    write_new_file(folder / "node.toml", toml_of(sections).encode())
-
-
-def toml_of(sections: Settings) -> str:
-    """Returns a settings file's text; for numbers and ASCII text, JSON syntax is valid TOML."""
-    return "\n".join(
-        f"[{section}]\n" + "".join(f"{key} = {json.dumps(value)}\n" for key, value in keys.items())
-        for section, keys in sections.items()
-    )
+    write_new_file(folder / "node.toml", tomli_w.dumps(sections).encode())
 
 
 def free_ports(count: int) -> list[int]:

@@ -1,7 +1,6 @@
 """A devnet's folder: made whole, read back, and refused when it is not what it should be."""
 
 import json
-import tomllib
 from pathlib import Path
 
 import pytest
@@ -9,7 +8,7 @@ import pytest
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Identity, LedgerError
 from twinledger.core.consortium.files.genesis import Genesis
-from twinledger.devnet.creation import NODES_MAX, Settings, create, toml_of
+from twinledger.devnet.creation import NODES_MAX, create
 from twinledger.devnet.layout import Layout
 from twinledger.server.configuration import load
 from twinledger.server.storage.folder.data_folder import DataFolder
@@ -127,11 +126,6 @@ def test_a_folder_that_is_no_devnet_is_refused(
         (tmp_path / "devnet.json").write_text(content)
     with refused(code):
         Layout.load(tmp_path)
-
-
-def test_settings_read_back_as_they_were_written() -> None:
-    sections: Settings = {"a": {"text": 'with "quotes" and \\', "number": 5}, "b": {"c": "d"}}
-    assert tomllib.loads(toml_of(sections)) == sections
 
 
 def test_devnet_json_says_its_format(made: Layout) -> None:

@@ -1,7 +1,6 @@
 """The options that say how a table is read. They can be saved in a TOML file and used again."""
 
 import difflib
-import json
 import os
 import tomllib
 from collections.abc import Mapping
@@ -159,10 +158,10 @@ class TableMapping:
 
     def to_toml(self) -> bytes:
         """Returns the given options as `parse` reads them."""
+        import tomli_w  # noqa: PLC0415 - the base install lacks it, and only reads such files
+
         given = self.given() | ({"tags": Path(self.tags).as_posix()} if self.tags else {})
-        # TOML reads these values as JSON writes them, except that it forbids a bare U+007F.
-        lines = [f"{key} = {json.dumps(it, ensure_ascii=False)}\n" for key, it in given.items()]
-        return "".join(lines).replace("\x7f", "\\u007f").encode(errors="replace")
+        return tomli_w.dumps(given).encode(errors="replace")
 
     def merged(self, other: "TableMapping") -> "TableMapping":
         """Returns this mapping with the options that `other` gives in place of its own.

@@ -7,6 +7,8 @@ be private, it refuses itself, also after another member has made that path publ
 from collections.abc import Iterable
 from typing import Final
 
+from cachetools import FIFOCache
+
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Change
 from twinledger.client.reading.holders import Holders
@@ -102,7 +104,7 @@ class PrivatePaths:
     """The private properties that one client has read or written."""
 
     def __init__(self) -> None:
-        self._by_twin: dict[str, set[str]] = {}
+        self._by_twin: FIFOCache[str, set[str]] = FIFOCache(TWINS_MAX)
 
     def note(self, twin_id: str, paths: Iterable[str], instead_of: Iterable[str] = ()) -> None:
         """Adds private paths of a twin, after forgetting those in `instead_of`."""
@@ -111,8 +113,6 @@ class PrivatePaths:
         known = known.difference(instead_of) | private
         if known:
             self._by_twin[twin_id] = known
-        if len(self._by_twin) > TWINS_MAX:
-            del self._by_twin[next(iter(self._by_twin))]
 
     def note_public(self, twin_id: str, changes: Iterable[Change]) -> None:
         """Forgets the paths that some changes have made public."""

@@ -9,6 +9,8 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
+from cachetools import FIFOCache
+
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.best_effort import best_effort
@@ -41,7 +43,7 @@ class TwinModels:
         self._session = session
         self._reads = reads
         self._plain = reads if isinstance(reads, PlainReads) else PlainReads(session)
-        self._resolved: dict[tuple[str, Reads], ResolvedModel | None] = {}
+        self._resolved: FIFOCache[tuple[str, Reads], ResolvedModel] = FIFOCache(_MODELS_MAX)
         self._resolving = asyncio.Lock()
         self._trusted: dict[str, tuple[str, float]] = {}
         """Each twin's model, and when it was read by the monotonic clock."""
@@ -121,8 +123,6 @@ class TwinModels:
             async with self._resolving:
                 if key not in self._resolved:
                     records = await resolve(reads, model_id)
-                    if len(self._resolved) >= _MODELS_MAX:
-                        del self._resolved[next(iter(self._resolved))]
                     models = {name: each.model for name, each in records.items()}
                     self._resolved[key] = ResolvedModel(model_id, models, {})
         return self._resolved.get(key)

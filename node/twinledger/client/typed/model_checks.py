@@ -12,6 +12,8 @@ import time
 from collections.abc import Collection, Sequence
 from typing import Final, TypeAlias
 
+from cachetools import FIFOCache, LRUCache
+
 from twinledger.client.connection.session import Session
 from twinledger.client.models import Models
 from twinledger.client.reading.best_effort import best_effort
@@ -51,8 +53,8 @@ class ModelChecks:
     def __init__(self, session: Session, models: Models) -> None:
         self._session = session
         self._models = models
-        self._lineages: dict[str, set[str]] = {}
-        self._twins: dict[str, _Known] = {}
+        self._lineages: LRUCache[str, set[str]] = LRUCache(_LINEAGES_MAX)
+        self._twins: FIFOCache[str, _Known] = FIFOCache(_TWINS_MAX)
         self._height = 0
         """The newest block that the connection had seen at the end of a typed write."""
 
@@ -119,9 +121,6 @@ class ModelChecks:
         return None
 
     def _note(self, twin_id: str, model: str | None, version: int = 0) -> None:
-        self._twins.pop(twin_id, None)
-        if len(self._twins) >= _TWINS_MAX:
-            del self._twins[next(iter(self._twins))]
         seconds = _UNREADABLE_SECONDS if model is None else STREAM_SECONDS
         self._twins[twin_id] = _Known(model, version, time.monotonic() + seconds)
 
@@ -143,7 +142,5 @@ class ModelChecks:
             for model_id, record in reversed(records.items()):  # each comes before its parents
                 if model_id in lineage:
                     lineage.update(record.model.extends)
-            if len(self._lineages) >= _LINEAGES_MAX:
-                self._lineages.clear()
             self._lineages[model] = lineage
         return self._lineages[model]

@@ -1,8 +1,9 @@
 """The clocks of devices: what a local time means, and whether a clock has jumped back."""
 
-from collections import OrderedDict
 from datetime import datetime, tzinfo
 from typing import Final
+
+from cachetools import FIFOCache
 
 from twinledger.core.inputs.zones import instants
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -25,7 +26,7 @@ class Clocks:
 
     def __init__(self) -> None:
         self.warnings: list[LedgerError] = []
-        self._latest_us = OrderedDict[Series, int]()
+        self._latest_us: FIFOCache[Series, int] = FIFOCache(_SERIES_MAX)
 
     def local_time_us(
         self, series: Series, time: datetime, zone: tzinfo | None, arrival_us: int
@@ -53,9 +54,7 @@ class Clocks:
 
     def note(self, series: Series, time_us: int) -> None:
         """Remembers the time of a series' newest reading."""
-        back_us = self._latest_us.pop(series, time_us) - time_us
-        if len(self._latest_us) >= _SERIES_MAX:
-            self._latest_us.popitem(last=False)
+        back_us = self._latest_us.get(series, time_us) - time_us
         self._latest_us[series] = time_us
         if back_us > JUMP_US:
             detail = f"by {back_us // 60_000_000:,} minutes"

@@ -1,4 +1,9 @@
-"""Reads the dates and times of day that tables have besides ISO 8601, such as 1.3.2026 8:00."""
+"""Reads the dates and times of day that tables have besides ISO 8601, such as 1.3.2026 8:00.
+
+A pattern that the user gives goes to `strptime`. Names of months are listed here, because those of
+`strptime` depend on the machine's locale and those of babel on its release, and a file must give
+the same times everywhere.
+"""
 
 import re
 from datetime import UTC, date, datetime

@@ -23,6 +23,7 @@ from twinledger.mirror.lake.manifest import Head, lake_errors
 from twinledger.mirror.lake.messages import Call, News, Reply, Start, framed
 from twinledger.mirror.lake.node_calls import Client, NodeCalls
 from twinledger.mirror.lake.report import LakeReport
+from twinledger.system.backoff import repeat_with_backoff
 from twinledger.system.files import paths
 from twinledger.system.files.extras import missing_extra
 from twinledger.system.rpc import cancel_and_wait, end_if_cancelled
@@ -55,19 +56,20 @@ class PrivateSamples:
 
     async def run(self) -> NoReturn:
         """Runs until it is cancelled."""
-        seconds, clock = _LOOK_SECONDS, asyncio.get_running_loop().time
-        while True:
-            began_s = clock()
-            try:
-                with lake_errors(self._lake.folder):
-                    await self._supervise(await self._until_needed())
-            except Exception as raised:  # noqa: BLE001 - a node's records can provoke any exception
-                end_if_cancelled()
-                problem = f"Cannot keep private samples: {as_ledger_error(raised).summary}"
-                self._report(replace(self._follower.progress.lake or LakeReport(), problem=problem))
-            has_lasted = clock() - began_s > _RETRY_SECONDS_MAX
-            seconds = _LOOK_SECONDS if has_lasted else min(2 * seconds, _RETRY_SECONDS_MAX)
-            await asyncio.sleep(seconds)
+        await repeat_with_backoff(self._run_writer, _LOOK_SECONDS, _RETRY_SECONDS_MAX)
+
+    async def _run_writer(self) -> bool:
+        """Runs the writer until it fails, and returns whether that took a long time."""
+        clock_s = asyncio.get_running_loop().time
+        began_s = clock_s()
+        try:
+            with lake_errors(self._lake.folder):
+                await self._supervise(await self._until_needed())
+        except Exception as raised:  # noqa: BLE001 - a node's records can provoke any exception
+            end_if_cancelled()
+            problem = f"Cannot keep private samples: {as_ledger_error(raised).summary}"
+            self._report(replace(self._follower.progress.lake or LakeReport(), problem=problem))
+        return clock_s() - began_s > _RETRY_SECONDS_MAX
 
     async def _until_needed(self) -> float:
         """Waits until there is something to keep, and returns the rate of calls for that."""

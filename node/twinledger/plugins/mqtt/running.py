@@ -23,6 +23,7 @@ from twinledger.plugins.mqtt.session import Session, open_session
 from twinledger.plugins.mqtt.settings import ReadingMapping, Settings
 from twinledger.plugins.mqtt.subscriptions import SESSION, Subscriptions
 from twinledger.plugins.mqtt.topics import can_give
+from twinledger.system.backoff import repeat_with_backoff
 from twinledger.system.rpc import cancel_and_wait, end_if_cancelled
 
 _BROKER: Final = "the broker"
@@ -110,21 +111,25 @@ class _Connector:
         self._subscriptions = Subscriptions(settings, outbox, self._intake.heard, on_subscribed)
         self._publishers = [Publisher(each, outbox.problems) for each in settings.publish]
         self._session: Session | None = None
-        self._pause_seconds = _PAUSE_SECONDS_MIN
+        self._has_worked = False
+        """Whether the last connection lasted, or was ended on purpose."""
 
     async def run(self) -> NoReturn:
-        while True:
-            try:
-                origins = self._subscriptions.origins()
-                async with open_session(self._settings.broker, origins=origins) as session:
-                    self._session = session
-                    await self._serve(session)
-            except LedgerError as error:
-                if error.code not in _BROKER_ERRORS:
-                    raise
-                self._outbox.problems.report(_BROKER, error)
-            await asyncio.sleep(self._pause_seconds)
-            self._pause_seconds = min(2 * self._pause_seconds, _PAUSE_SECONDS_MAX)
+        await repeat_with_backoff(self._connect, _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX)
+
+    async def _connect(self) -> bool:
+        """Serves one connection until it ends, and returns whether it worked."""
+        self._has_worked = False
+        try:
+            origins = self._subscriptions.origins()
+            async with open_session(self._settings.broker, origins=origins) as session:
+                self._session = session
+                await self._serve(session)
+        except LedgerError as error:
+            if error.code not in _BROKER_ERRORS:
+                raise
+            self._outbox.problems.report(_BROKER, error)
+        return self._has_worked
 
     async def _serve(self, session: Session) -> None:
         """Lets the intake finish when the connection fails: it has noted what it is storing."""
@@ -147,7 +152,7 @@ class _Connector:
         finally:
             await cancel_and_wait(intake, *others)
             if session.ended_on is not None:  # the broker is there, and the other twins wait
-                self._pause_seconds = _PAUSE_SECONDS_MIN
+                self._has_worked = True
 
     def _note_features(self, session: Session) -> None:
         try:
@@ -159,7 +164,7 @@ class _Connector:
 
     async def _steady(self) -> None:
         await asyncio.sleep(_STEADY_SECONDS)
-        self._pause_seconds = _PAUSE_SECONDS_MIN
+        self._has_worked = True
         for code in _BROKER_ERRORS:
             self._outbox.problems.resolve(_BROKER, code)
         self._outbox.problems.resolve(SESSION)

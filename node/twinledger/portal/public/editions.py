@@ -11,11 +11,12 @@ fetched at once, and any other when it is asked for.
 import asyncio
 import secrets
 import time
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
+
+from cachetools import FIFOCache
 
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.header import BlockHeader
@@ -125,10 +126,11 @@ class Editions:
         )
         self.confirmed = (0, 0)
         self._settings: PublicSettings | None = None
-        self._editions = OrderedDict[TwinId, tuple[int, Edition | Blank | None]]()
-        self._tickets = OrderedDict[str, Ticket]()
-        self._fetched = OrderedDict[str, Ticket]()
-        self._fetched_bytes = 0
+        self._editions: FIFOCache[TwinId, tuple[int, Edition | Blank | None]] = FIFOCache(
+            EDITIONS_MAX
+        )
+        self._tickets: FIFOCache[str, Ticket] = FIFOCache(TICKETS_MAX)
+        self._fetched: FIFOCache[str, Ticket] = FIFOCache(PROOF_BYTES_MAX, _proof_bytes)
         self._reads = ConcurrencyLimiter("visitors", 1, 1, _WAITING_S, own_member=_VISITOR)
         self._fetches = ConcurrencyLimiter("proofs", 1, 1, _WAITING_S, own_member=_VISITOR)
         self._early: dict[str, asyncio.Task[None]] = {}
@@ -149,7 +151,6 @@ class Editions:
             self._editions.clear()
             self._tickets.clear()
             self._fetched.clear()
-            self._fetched_bytes = 0
 
     async def current(self, twin_id: TwinId, visitor: str) -> Edition | Blank | None:
         """Returns a twin's edition, or its blank page; None if it has no page.
@@ -236,15 +237,10 @@ class Editions:
         token, twin_id = secrets.token_hex(16), content.twin.record.twin_id
         ticket = Ticket(token, twin_id, content.header, content.disclosed(), self._now_us())
         self._tickets[token] = ticket
-        if len(self._tickets) > TICKETS_MAX:
-            self._tickets.popitem(last=False)
         return ticket
 
     def _keep(self, twin_id: TwinId, edition: Edition | Blank | None) -> Edition | Blank | None:
         self._editions[twin_id] = self._now_us(), edition
-        self._editions.move_to_end(twin_id)
-        if len(self._editions) > EDITIONS_MAX:
-            self._editions.popitem(last=False)
         return edition
 
     async def _fetch_early(self, ticket: Ticket, visitor: str) -> None:
@@ -272,11 +268,12 @@ class Editions:
             return ticket.proof
 
     def _keep_proof(self, ticket: Ticket) -> None:
-        if self._tickets.pop(ticket.token, None):
+        if self._tickets.pop(ticket.token, None) and _proof_bytes(ticket) <= PROOF_BYTES_MAX:
             self._fetched[ticket.token] = ticket
-            self._fetched_bytes += len(ticket.proof or b"")
-        while self._fetched_bytes > PROOF_BYTES_MAX:
-            self._fetched_bytes -= len(self._fetched.popitem(last=False)[1].proof or b"")
+
+
+def _proof_bytes(ticket: Ticket) -> int:
+    return len(ticket.proof or b"")
 
 
 def _require_promised(raw: bytes, ticket: Ticket) -> None:

@@ -19,6 +19,7 @@ from twinledger.mirror.reading.mirror import Mirror, node_calls_per_second
 from twinledger.portal.public import settings
 from twinledger.portal.public.channel import LINE_BYTES_MAX, Channel
 from twinledger.portal.web.limits import TokenBucket
+from twinledger.system.backoff import repeat_with_backoff
 from twinledger.system.rpc import cancel_and_wait
 
 PROOFS_PER_S: Final = 2
@@ -71,20 +72,19 @@ class PublicServer:
 
     async def run(self) -> NoReturn:
         """Keeps the process running once there are settings. Nothing that it does ends this."""
-        pause_s = _PAUSE_S_MIN
-        while True:
-            while not os.path.lexists(self._folder / settings.FILE_NAME):  # noqa: ASYNC110, ASYNC240
-                await asyncio.sleep(_WATCH_S)
-            started_s = time.monotonic()
-            try:
-                reason = f"their process ended with status {await self._run_process()}"
-            except Exception as error:  # noqa: BLE001 - the mirror must go on
-                reason = f"their process failed: {error!r}"
-            if time.monotonic() - started_s > _PAUSE_S_MAX:
-                pause_s = _PAUSE_S_MIN
-            self._report(None, f"{reason}; it starts again in {pause_s:.0f} s")
-            await asyncio.sleep(pause_s)
-            pause_s = min(2 * pause_s, _PAUSE_S_MAX)
+        await repeat_with_backoff(self._run_once, _PAUSE_S_MIN, _PAUSE_S_MAX)
+
+    async def _run_once(self) -> bool:
+        """Runs the process until it ends, and returns whether that took a long time."""
+        while not os.path.lexists(self._folder / settings.FILE_NAME):  # noqa: ASYNC110, ASYNC240
+            await asyncio.sleep(_WATCH_S)
+        started_s = time.monotonic()
+        try:
+            reason = f"their process ended with status {await self._run_process()}"
+        except Exception as error:  # noqa: BLE001 - the mirror must go on
+            reason = f"their process failed: {error!r}"
+        self._report(None, f"{reason}; it starts again in at most {_PAUSE_S_MAX:.0f} s")
+        return time.monotonic() - started_s > _PAUSE_S_MAX
 
     async def _run_process(self) -> int:
         async with children.running("public server", _ARGUMENTS, LINE_BYTES_MAX) as child:

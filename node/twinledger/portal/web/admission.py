@@ -6,6 +6,7 @@ from base64 import b64decode
 from dataclasses import dataclass
 from typing import Final
 
+from cachetools import FIFOCache
 from starlette.requests import HTTPConnection
 
 from twinledger.core.consortium.identities import IdentityRecord, find_identity
@@ -22,7 +23,7 @@ from twinledger.mirror.reading.mirror import Mirror
 from twinledger.portal import access_log
 from twinledger.portal.signing.signer import Signer
 from twinledger.portal.web.connections import client_address, network_of
-from twinledger.portal.web.limits import Recent, SingleFlight
+from twinledger.portal.web.limits import SingleFlight, recent
 from twinledger.portal.web.logins import TOKEN_PREFIX, CurrentLogins, Login, token_hash
 from twinledger.portal.web.operator_files import CurrentFile
 from twinledger.portal.web.origins import is_encrypted
@@ -85,7 +86,7 @@ class Admission:
         self._logins = CurrentLogins(settings.logins)
         self._logins_of_turn: list[dict[str, Login]] = []
         self._passwords = Passwords(self._logins)
-        self._identities: Recent[IdentityName, _Reading] = Recent()
+        self._identities: FIFOCache[IdentityName, _Reading] = recent()
         self._for_principals = SingleFlight[IdentityRecord | LedgerError | None]()
         self._for_strangers = SingleFlight[IdentityRecord | LedgerError | None]()
 

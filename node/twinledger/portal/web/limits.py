@@ -2,9 +2,10 @@
 
 import asyncio
 import time
-from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from typing import Final
+
+from cachetools import FIFOCache
 
 from twinledger.core.ledger.errors import Code, LedgerError
 
@@ -14,14 +15,9 @@ KEYS_MAX: Final = 16_384
 WAITING_MAX: Final = 16
 
 
-class Recent[Key: Hashable, Value](OrderedDict[Key, Value]):
-    """A dictionary that forgets the key which was set longest ago, to stay within `KEYS_MAX`."""
-
-    def __setitem__(self, key: Key, value: Value) -> None:
-        super().__setitem__(key, value)
-        self.move_to_end(key)
-        if len(self) > KEYS_MAX:
-            self.popitem(last=False)
+def recent[Key: Hashable, Value]() -> FIFOCache[Key, Value]:
+    """Returns a mapping that forgets the key which was set longest ago, beyond `KEYS_MAX`."""
+    return FIFOCache(KEYS_MAX)
 
 
 class TokenBucket:
@@ -29,7 +25,7 @@ class TokenBucket:
 
     def __init__(self, burst: int, interval_s: float, clock_s: Clock = time.monotonic) -> None:
         self._burst, self._interval_s, self._clock_s = burst, interval_s, clock_s
-        self._full_at_s: Recent[Hashable, float] = Recent()
+        self._full_at_s: FIFOCache[Hashable, float] = recent()
 
     def wait_s(self, key: Hashable) -> float:
         """Returns the time until a key has a turn; 0 if it has one now."""

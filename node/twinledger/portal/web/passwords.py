@@ -15,8 +15,10 @@ import time
 from collections.abc import Hashable
 from typing import Final
 
+from cachetools import FIFOCache
+
 from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.portal.web.limits import Clock, Recent, SingleFlight, TokenBucket
+from twinledger.portal.web.limits import Clock, SingleFlight, TokenBucket, recent
 from twinledger.portal.web.logins import CurrentLogins, Login
 
 GUESSES_OF_A_PAIR: Final = (5, 60.0)
@@ -42,9 +44,9 @@ class Passwords:
         self._addresses = TokenBucket(*GUESSES_OF_AN_ADDRESS, clock_s)
         self._names = TokenBucket(*GUESSES_AT_A_NAME, clock_s)
         self._secret = secrets.token_bytes(32)
-        self._right: Recent[bytes, None] = Recent()
+        self._right: FIFOCache[bytes, None] = recent()
         """The attempts that were right, by their digest: a program repeats its own each time."""
-        self._familiar: Recent[tuple[str, Login], None] = Recent()
+        self._familiar: FIFOCache[tuple[str, Login], None] = recent()
         self._flights = {True: SingleFlight[bool](), False: SingleFlight[bool]()}
         """One for familiar sources and one for strangers."""
 

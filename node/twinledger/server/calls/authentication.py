@@ -6,10 +6,11 @@ admitted caller is checked again for every message of a stream, so revocation en
 
 import re
 import time
-from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Final
+
+from cachetools import FIFOCache, LRUCache
 
 from twinledger.core.consortium.governance.protocol import NEWEST_VERSION, load_protocol
 from twinledger.core.consortium.identities import IdentityRecord, find_identity
@@ -57,7 +58,9 @@ class Rates:
     """The buckets of all callers of this node."""
 
     clock_s: Callable[[], float] = time.monotonic
-    _buckets: "OrderedDict[IdentityName, _Bucket]" = field(default_factory=OrderedDict)
+    _buckets: "LRUCache[IdentityName, _Bucket]" = field(
+        default_factory=lambda: LRUCache(_IDENTITIES_KEPT)
+    )
 
     def take(self, identity: IdentityName, count: int, per_second: int) -> int:
         """Takes up to `count` tokens from an identity's bucket; returns how many it took."""
@@ -78,9 +81,6 @@ class Rates:
         bucket = self._buckets.get(identity)
         if bucket is None:
             bucket = self._buckets[identity] = _Bucket(most, now_s)
-            if len(self._buckets) > _IDENTITIES_KEPT:
-                self._buckets.popitem(last=False)
-        self._buckets.move_to_end(identity)
         bucket.level = min(most, bucket.level + (now_s - bucket.filled_at_s) * per_second)
         bucket.filled_at_s = now_s
         return bucket
@@ -103,7 +103,9 @@ class Authenticator:
     """Returns a sentence on why this node cannot catch up, if it knows."""
     block_time: tuple[int, int] = (-1, 0)
     """The height that was read last, and its time. Reader threads replace it as a whole."""
-    _checked: "OrderedDict[bytes, tuple[ReadToken, bytes]]" = field(default_factory=OrderedDict)
+    _checked: "FIFOCache[bytes, tuple[ReadToken, bytes]]" = field(
+        default_factory=lambda: FIFOCache(_TOKENS_KEPT)
+    )
     _names_in: tuple[Consortium, frozenset[str]] | None = None
 
     def enter(
@@ -180,8 +182,6 @@ class Authenticator:
 
     def _cache(self, raw: bytes, token: ReadToken, public_key: bytes) -> None:
         self._checked[raw] = token, public_key
-        if len(self._checked) > _TOKENS_KEPT:
-            self._checked.popitem(last=False)
 
     def _names(self) -> frozenset[str]:
         """Returns the names that a token may use for this node: its id and its client address."""

@@ -5,9 +5,10 @@ the clock, and to execute it. The consensus core carries only the payload's byte
 """
 
 import threading
-from collections import OrderedDict
-from dataclasses import dataclass, field
-from typing import Final
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from cachetools import FIFOCache
 
 from twinledger.consensus import Entry
 from twinledger.core.execution.results import Block
@@ -18,7 +19,11 @@ _TRANSACTION_BYTES: Final = 48
 """The memory that a block and each of its transactions take beyond their content."""
 
 
-@dataclass(slots=True)
+class _Kept(NamedTuple):
+    block: Block
+    size: int
+
+
 class DecodedBlocks:
     """A bounded cache of blocks. Called from the event loop and from threads.
 
@@ -26,33 +31,25 @@ class DecodedBlocks:
     never committed leave in the same way.
     """
 
-    _lock: threading.Lock = field(default_factory=threading.Lock)
-    _blocks: OrderedDict[bytes, tuple[Block, int]] = field(default_factory=OrderedDict)
-    """Each with its size, by the entry's hash, which covers its term, kind and payload."""
-    _bytes: int = 0
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._blocks: FIFOCache[bytes, _Kept] = FIFOCache(_BYTES_MAX, attrgetter("size"))
+        """By the entry's hash, which covers its term, kind and payload."""
 
     def get(self, entry: Entry) -> Block:
         """Returns an entry's block, and keeps it for later."""
         with self._lock:
             if entry.hash in self._blocks:
-                return self._blocks[entry.hash][0]
+                return self._blocks[entry.hash].block
         block = Block.of(entry)  # outside the lock: a large payload takes long
         size = _BLOCK_BYTES + len(entry.payload) + _TRANSACTION_BYTES * len(block.body.transactions)
-        with self._lock:
-            self._remove(entry.hash)  # another thread may have decoded it meanwhile
-            self._blocks[entry.hash] = (block, size)
-            self._bytes += size
-            while self._bytes > _BYTES_MAX:
-                self._remove(next(iter(self._blocks)))
+        if size <= self._blocks.maxsize:
+            with self._lock:
+                self._blocks[entry.hash] = _Kept(block, size)
         return block
 
     def pop(self, entry: Entry) -> Block:
         """Returns an entry's block for execution, and releases it."""
         with self._lock:
-            block = self._remove(entry.hash)
-        return block or Block.of(entry)
-
-    def _remove(self, entry_hash: bytes) -> Block | None:
-        block, size = self._blocks.pop(entry_hash, (None, 0))
-        self._bytes -= size
-        return block
+            kept = self._blocks.pop(entry.hash, None)
+        return kept.block if kept else Block.of(entry)

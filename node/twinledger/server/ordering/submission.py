@@ -8,13 +8,15 @@ receipt, and for a pending one the caller joins those who wait for it.
 """
 
 import asyncio
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
 from typing import Final, cast
+
+from cachetools import FIFOCache
 
 from twinledger.consensus import NodeId
 from twinledger.core.consortium.identities import IdentityRecord
@@ -209,7 +211,9 @@ class Submission:
     """This node knows the ids of all executed transactions that expire at this time or later. It
     may have forgotten those that expired before it started.
     """
-    _expired: "OrderedDict[TransactionId, None]" = field(default_factory=OrderedDict)
+    _expired: "FIFOCache[TransactionId, None]" = field(
+        default_factory=lambda: FIFOCache(_EXPIRED_KEPT)
+    )
     _admitting: Line = field(default_factory=lambda: Line(1))
     """Held across a turn of the event loop, so that each admits one piece of a batch, however
     many streams are open. Longer turns would delay the heartbeats until another leader is elected.
@@ -485,8 +489,6 @@ class Submission:
         self.pool.remove(pending.id)
         if isinstance(outcome, Expired):
             self._expired[pending.id] = None
-            if len(self._expired) > _EXPIRED_KEPT:
-                self._expired.popitem(last=False)
         self.notifier.settle(pending.id, outcome)
 
 

@@ -4,12 +4,13 @@ A few decoded blocks are cached, because all watchers read the same newest ones.
 """
 
 import threading
-from collections import OrderedDict
 from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple, Self
+
+from cachetools import LRUCache
 
 from twinledger.core.ledger.block import executed_transactions
 from twinledger.core.ledger.header import BlockHeader
@@ -46,23 +47,19 @@ class Updates:
 
     chain: ChainStore
     _lock: threading.Lock = field(default_factory=threading.Lock)
-    _cache: "OrderedDict[int, tuple[Sendable, ...]]" = field(default_factory=OrderedDict)
-    _cache_bytes: int = 0
+    _cache: "LRUCache[int, tuple[Sendable, ...]]" = field(
+        default_factory=lambda: LRUCache(_CACHE_BYTES, _size)
+    )
 
     def of_block(self, height: int) -> tuple[Sendable, ...]:
         """Returns a block's updates and its notices of segments, in chain order."""
         with self._lock:
             if height in self._cache:
-                self._cache.move_to_end(height)
                 return self._cache[height]
         updates = tuple(map(Sendable.of, _with_notices(self.chain.block(height))))
-        with self._lock:
-            if height not in self._cache:
+        if _size(updates) <= self._cache.maxsize:
+            with self._lock:
                 self._cache[height] = updates
-                self._cache_bytes += _size(updates)
-            while self._cache_bytes > _CACHE_BYTES:
-                _, dropped = self._cache.popitem(last=False)
-                self._cache_bytes -= _size(dropped)
         return updates
 
     def history(

@@ -6,7 +6,6 @@ else distinguishes the consortium's nodes from any other server.
 
 import base64
 import binascii
-import json
 import tomllib
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
@@ -141,6 +140,8 @@ class Profile:
 
     def to_toml(self) -> str:
         """Returns the text of the profile's file."""
+        import tomli_w  # noqa: PLC0415 - the base install lacks it, and only reads such files
+
         top: dict[str, object] = {"chain_id": self.chain_id.hex(), "height": self.height}
         if self.insecure:
             top["insecure"] = True
@@ -152,7 +153,7 @@ class Profile:
             top["trust"] = list(self.trust)
         if self.zone:
             top["zone"] = self.zone
-        tables = [_lines(top)]
+        tables = [tomli_w.dumps(top)]
         for node in self.nodes:
             table: dict[str, object] = {
                 "id": node.node_id,
@@ -160,7 +161,8 @@ class Profile:
                 "peer_address": node.peer_address,
                 "certificates": [base64.b64encode(der).decode() for der in node.certificates],
             }
-            tables.append("[[nodes]]\n" + _lines(table))
+            # tomli-w would write a short table inline, and the manual refers to `[[nodes]]`.
+            tables.append("[[nodes]]\n" + tomli_w.dumps(table))
         return "\n".join(tables)
 
     def with_nodes(self, nodes: Iterable[TrustedNode], height: int) -> "Profile":
@@ -187,11 +189,6 @@ class Profile:
             for node in self.nodes
         )
         return self.with_nodes(nodes, height)
-
-
-def _lines(table: dict[str, object]) -> str:
-    # Strings, integers, booleans and lists of strings have the same syntax in JSON and TOML.
-    return "".join(f"{key} = {json.dumps(value)}\n" for key, value in table.items())
 
 
 def _read(content: dict[str, Any], folder: Path) -> Profile:

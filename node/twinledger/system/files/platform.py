@@ -3,6 +3,10 @@
 Every command imports this module, so a function imports what only it needs. Failures are OSErrors.
 The locks and folders of Linux and macOS must stay as they are, because an earlier release may be
 running beside this one.
+
+That is why it uses neither filelock nor platformdirs. filelock locks another byte on Windows, and
+would slow each command that reads a head file. platformdirs names other folders on macOS, and
+ignores the documented XDG variables on Windows.
 """
 # ruff: noqa: PLC0415
 

@@ -1,4 +1,7 @@
-"""The calls of Windows that Python lacks. Only ``platform`` imports this, and only there."""
+"""The calls of Windows that Python lacks. Only ``platform`` imports this, and only there.
+
+Every command needs some of them, so pywin32 would become a part of an auditor's base install.
+"""
 
 import ctypes
 import errno

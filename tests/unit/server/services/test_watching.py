@@ -143,5 +143,5 @@ async def test_the_cache_of_blocks_is_bounded_by_bytes(
     kept = Updates(chain.stores.chain)
     for height in range(1, 101):
         assert kept.of_block(height) == kept.of_block(height)
-        assert kept._cache_bytes <= 10_000
+        assert kept._cache.currsize <= 10_000
     assert kept._cache

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from heapq import merge
 from typing import Final
 
+from cachetools import FIFOCache
 from sqlalchemy import Connection
 
 from twinledger.core.ledger.names import TwinId
@@ -22,7 +23,7 @@ class Derivations:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._whole: Derivation | None = None
-        self._of_twins: dict[tuple[TwinId, int], Derivation] = {}
+        self._of_twins: FIFOCache[tuple[TwinId, int], Derivation] = FIFOCache(_TWINS_KEPT)
 
     def of_all(
         self, covered: range, height: int, progress: Callable[[int, int], None] = lambda *_: None
@@ -44,8 +45,6 @@ class Derivations:
             start = last_passing(self._connection, covered, height)
             derivation = Derivation(self._connection, covered, start, twin_id)
             derivation.advance(height)
-            if len(self._of_twins) >= _TWINS_KEPT:
-                del self._of_twins[next(iter(self._of_twins))]
             self._of_twins[twin_id, height] = derivation
         return self._of_twins[twin_id, height]
 

@@ -14,6 +14,7 @@ from operator import or_
 from typing import Final
 
 import pyarrow as pa
+from cachetools import FIFOCache
 
 from twinledger.core.ledger.canonical import INT_MAX
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -148,7 +149,7 @@ class Intake:
 
     def __init__(self, work: Work) -> None:
         self._work, self._manifest = work, work.store.manifest
-        self._judges: dict[str, Judge] = {}
+        self._judges: FIFOCache[str, Judge] = FIFOCache(_JUDGES_MAX)
         self._calls: dict[Future[bytes], tuple[DayId, SegmentEntry, str]] = {}
         """Each with its author and collection, or with nothing if it is a retry."""
 
@@ -286,10 +287,8 @@ class Intake:
         wanted: Ranges,
         hidden: set[int],
     ) -> tuple[list[pa.Table], list[Omission]]:
-        judge = self._judges.pop(at.collection, None) or Judge(at.collection)
+        judge = self._judges.get(at.collection) or Judge(at.collection)
         self._judges[at.collection] = judge
-        if len(self._judges) > _JUDGES_MAX:
-            del self._judges[next(iter(self._judges))]
         (file, fault), tables, omissions = opened, [], list[Omission]()
         heights = {entry.number: entry.origin.height}
         for chunk, unreadable in _chunks(file):

@@ -13,9 +13,11 @@ from contextlib import contextmanager
 from typing import Final
 from urllib.parse import quote, unquote
 
+from cachetools import FIFOCache
+
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import printable
-from twinledger.portal.web.limits import Recent, TokenBucket
+from twinledger.portal.web.limits import TokenBucket, recent
 from twinledger.portal.web.sso.configuration import Configuration, Person, Secrets
 
 TRIP_S: Final = 600
@@ -34,7 +36,7 @@ class Flow:
 
         self._provider = Provider(redirect_address)
         self._key = secrets.token_bytes(32)
-        self._used_states: Recent[str, None] = Recent()
+        self._used_states: FIFOCache[str, None] = recent()
         self._failures = TokenBucket(*FAILURES_OF_AN_ADDRESS)
 
     async def begin(

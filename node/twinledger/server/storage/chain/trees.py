@@ -42,6 +42,7 @@ class PageCache:
     The page under a key never changes, so one cache serves every view of the database. Upper pages,
     which all blocks share, stay until a block replaces them; of the others the oldest are evicted.
     A few pages that readers loaded are kept too, because all proofs at one height share the top.
+    The caches of cachetools would need a lock, which each step of each proof would have to take.
     """
 
     def __init__(self, max_lower_pages: int = MAX_LOWER_PAGES) -> None:
