@@ -179,11 +179,11 @@ def test_a_stopped_mirror_that_is_behind_must_be_started(sold: Sold, tmp_path: P
 
 def test_the_status_of_an_older_database_says_that_a_migration_is_due(sold: Sold, tmp_path: Path):
     file = shutil.copy(sold.layout.path / "mirror/mirror.sqlite", tmp_path)
-    execute(f"sqlite:///{file}", "UPDATE mirror SET schema_version = 9")
+    execute(f"sqlite:///{file}", "UPDATE mirror SET schema_version = 10")
     (warning,) = answer("mirror", "status", "--devnet", sold.layout.path, "--dir", tmp_path)[
         "warnings"
     ]
-    assert warning.endswith("from version 9. The mirror migrates it when it starts.")
+    assert warning.endswith("from version 10. The mirror migrates it when it starts.")
 
 
 def test_a_mistyped_database_is_not_blamed_on_the_trial_ledger(sold: Sold, tmp_path: Path):

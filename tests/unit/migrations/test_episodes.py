@@ -1,4 +1,4 @@
-"""Version 13 of the mirror's tables adds episodes and their alarms."""
+"""Version 15 of the mirror's tables adds episodes and their alarms."""
 
 import pytest
 
@@ -11,12 +11,12 @@ from twinledger.mirror.episodes.checking import check_episodes
 
 
 @pytest.mark.slow
-def test_a_database_of_version_12_gets_the_alarms_of_its_history(database_url, tmp_path):  # noqa: F811
+def test_a_database_of_version_10_gets_the_alarms_of_its_history(database_url, tmp_path):  # noqa: F811
     with Watched(database_url, tmp_path / "mirror") as box:
         box.adopt()
         box.send([(0, 9.0), (5, None), (20, 11.0), (30, 4.0)])
         box.writer.close()
-        downgrade(database_url, 12)
+        downgrade(database_url, 10)
         box.writer = Writer(box.database, box.chain.genesis.chain_id)
         box.restart()
         box.settle()
@@ -31,7 +31,7 @@ def test_only_roles_that_read_all_samples_and_alarms_read_episodes(postgres, has
     url, prefix = postgres.new_database(), f"v13_{has_policy:d}"
     with opened(url) as (_, writer):
         writer.append(story().blocks[:1])
-    downgrade(url, 12)
+    downgrade(url, 10)
     roles = {f"{prefix}_all": "ALL TABLES IN SCHEMA public", f"{prefix}_few": "alarms"}
     for role, tables in roles.items():
         execute(url, f"CREATE ROLE {role}; GRANT SELECT ON {tables} TO {role}")

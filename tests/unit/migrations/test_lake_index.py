@@ -1,4 +1,4 @@
-"""Version 12 of the mirror's tables adds those of a lake."""
+"""Version 15 of the mirror's tables adds those of a lake."""
 
 import pytest
 
@@ -10,10 +10,10 @@ from twinledger.mirror.database.lake_index import Commit, LakeState
 
 
 @pytest.mark.slow
-def test_a_database_of_version_11_keeps_its_rows_and_can_have_a_lake(database_url):  # noqa: F811
+def test_a_database_of_version_10_keeps_its_rows_and_can_have_a_lake(database_url):  # noqa: F811
     with opened(database_url) as (_, writer):
         writer.append(story().blocks[:4])
-    downgrade(database_url, 11)
+    downgrade(database_url, 10)
     with opened(database_url) as (database, writer):
         writer.commit_lake(Commit(None, LakeState("1", "/lake"), metadata={"public_samples": "a"}))
         assert (check(database).height, check(database).findings) == (3, ())

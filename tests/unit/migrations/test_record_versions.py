@@ -14,25 +14,15 @@ from twinledger.mirror.database.versions.states import PastState
 RANGES = "SELECT * FROM version_ranges"
 
 
-def earlier(url, version, blocks):
+def earlier(url, blocks):
     with opened(url) as (_, writer):
         writer.append(blocks)
-    downgrade(url, version)
+    downgrade(url, 5)
 
 
-@pytest.mark.parametrize(
-    ("database_url", "version"),
-    [
-        ("sqlite", 9),
-        *(
-            pytest.param(*each, marks=pytest.mark.full)
-            for each in (("sqlite", 5), ("postgresql", 5), ("postgresql", 9))
-        ),
-    ],
-    indirect=["database_url"],
-)
-def test_the_state_at_the_migration_and_all_later_ones_are_covered(database_url, version):  # noqa: F811
-    earlier(database_url, version, story().blocks[:4])
+@pytest.mark.slow
+def test_the_state_at_the_migration_and_all_later_ones_are_covered(database_url):  # noqa: F811
+    earlier(database_url, story().blocks[:4])
     with opened(database_url) as (database, writer):
         writer.append(story().blocks[4:6])
         assert check(database).findings == ()
@@ -45,24 +35,24 @@ def test_the_state_at_the_migration_and_all_later_ones_are_covered(database_url,
 
 def test_a_state_that_must_be_copied_again_covers_no_height(tmp_path):
     url = f"sqlite:///{tmp_path}/m"
-    earlier(url, 9, [*story().blocks[:2], *without_writes(story().blocks[2])])
+    earlier(url, [*story().blocks[:2], *without_writes(story().blocks[2])])
     with opened(url):
         assert ask(url, RANGES) == ask(url, "SELECT * FROM record_versions") == []
 
 
 def test_a_users_table_of_that_name_blocks_it_and_nothing_changes(tmp_path):
     url = f"sqlite:///{tmp_path}/m"
-    earlier(url, 9, story().blocks[:1])
+    earlier(url, story().blocks[:1])
     execute(url, "CREATE TABLE version_ranges (own)")
     with refused(Code.DATABASE_MIGRATION_BLOCKED), opened(url):
         pass
-    assert ask(url, "SELECT schema_version FROM mirror") == [(9,)]
+    assert ask(url, "SELECT schema_version FROM mirror") == [(5,)]
 
 
 @pytest.mark.full
 def test_only_roles_that_read_records_and_transactions_read_past_records(postgres):  # noqa: F811
     url = postgres.new_database()
-    earlier(url, 9, story().blocks[:1])
+    earlier(url, story().blocks[:1])
     roles = {"v10_all": "records, transactions", "v10_now": "records", "v10_few": "twins"}
     for role, tables in roles.items():
         execute(url, f"CREATE ROLE {role}; GRANT SELECT ON {tables} TO {role}")
@@ -75,7 +65,7 @@ def test_only_roles_that_read_records_and_transactions_read_past_records(postgre
 @pytest.mark.full
 def test_a_mirror_that_cannot_migrate_writes_no_block_without_its_versions(postgres):  # noqa: F811
     url = postgres.new_database()
-    earlier(url, 9, story().blocks[:1])
+    earlier(url, story().blocks[:1])
     with psycopg.connect(url) as user:
         user.execute("SELECT * FROM mirror FOR UPDATE")
         with refused(Code.DATABASE_IN_USE), opened(url):

@@ -1,4 +1,4 @@
-"""Version 7 of the mirror's tables keeps every sample, and what users have added to `samples`."""
+"""Version 10 of the mirror's tables keeps every sample, and what users have added to `samples`."""
 # ruff: noqa: F811 - the fixtures are imported
 
 import logging
@@ -17,7 +17,7 @@ from twinledger.core.ledger.errors import Code
 from twinledger.devnet.process import child_environment
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.migrations import FORMAT, v7_series_ids
+from twinledger.mirror.database.migrations import FORMAT, to_10
 
 pytestmark = pytest.mark.slow
 
@@ -25,9 +25,9 @@ SAMPLES = "SELECT * FROM samples ORDER BY twin_id, series, time_us, version, pos
 KILLED_WHILE_COPYING = """
 import logging, os, signal, sys
 from tests.support.mirror.story import opened
-from twinledger.mirror.database.migrations import v7_series_ids
+from twinledger.mirror.database.migrations import to_10
 from twinledger.system.files import migration
-v7_series_ids.ROWS_IN_A_STATEMENT, migration._LOG_EVERY_PERCENT = 1, 0
+to_10.ROWS_IN_A_STATEMENT, migration._LOG_EVERY_PERCENT = 1, 0
 log = logging.getLogger("twinledger.system.files.migration")
 log.setLevel(logging.INFO)
 log.addFilter(lambda line: "(2 of " in line.getMessage() and os.kill(os.getpid(), signal.SIGKILL))
@@ -35,10 +35,10 @@ opened(sys.argv[1]).__enter__()
 """
 
 
-def earlier(url: str, version: int = 6, blocks: int | None = None) -> str:
+def earlier(url: str, blocks: int | None = None) -> str:
     with opened(url) as (_, writer):
         writer.append(story().blocks[:blocks])
-    downgrade(url, version)
+    downgrade(url, 5)
     return url
 
 
@@ -59,10 +59,9 @@ def as_role(url: str, role: str) -> str:
     return url.replace("//mirror:", f"//{role}:")
 
 
-@pytest.mark.parametrize("version", [5, 6])
-def test_every_sample_is_kept_and_the_mirror_goes_on(database_url, version, monkeypatch, caplog):
-    before = ask(earlier(database_url, version, blocks=3), SAMPLES)
-    monkeypatch.setattr(v7_series_ids, "ROWS_IN_A_STATEMENT", 1)
+def test_every_sample_is_kept_and_the_mirror_goes_on(database_url, monkeypatch, caplog):
+    before = ask(earlier(database_url, blocks=3), SAMPLES)
+    monkeypatch.setattr(to_10, "ROWS_IN_A_STATEMENT", 1)
     with caplog.at_level(logging.INFO), opened(database_url) as (database, writer):
         assert ask(database_url, SAMPLES) == before
         writer.append(story().blocks[3:])
@@ -77,17 +76,17 @@ def test_before_the_migration_a_check_works_and_questions_are_refused(database_u
             pass
         execute(database_url, "UPDATE samples SET number = 1.25 WHERE number = 1.5")
         assert {finding.table for finding in check(database).findings} == {"samples"}
-    assert ask(database_url, "SELECT schema_version FROM mirror") == [(6,)]
+    assert ask(database_url, "SELECT schema_version FROM mirror") == [(5,)]
 
 
 def test_a_kill_during_the_copy_loses_nothing(database_url, monkeypatch):
     before = ask(earlier(database_url), SAMPLES)
     assert len({row[:2] for row in before}) > 1
-    monkeypatch.setattr(v7_series_ids, "ROWS_IN_A_STATEMENT", 1)
+    monkeypatch.setattr(to_10, "ROWS_IN_A_STATEMENT", 1)
     command = [sys.executable, "-c", KILLED_WHILE_COPYING, database_url]
     assert subprocess.call(command, env=child_environment()) == -signal.SIGKILL
     assert ask(database_url, SAMPLES) == before  # on PostgreSQL it waits for the rollback
-    assert ask(database_url, "SELECT schema_version FROM mirror") == [(6,)]
+    assert ask(database_url, "SELECT schema_version FROM mirror") == [(5,)]
     migrate(database_url)
     assert ask(database_url, SAMPLES) == before
 
@@ -217,7 +216,7 @@ def test_a_damaged_record_does_not_keep_the_database_from_its_repair(tmp_path, c
 
 
 def test_a_blocked_migration_leaves_the_version_that_the_release_opens(database_url):
-    execute(earlier(database_url, 5), "CREATE TABLE series_ids (own INTEGER)")
+    execute(earlier(database_url), "CREATE TABLE series_ids (own INTEGER)")
     with refused(Code.DATABASE_MIGRATION_BLOCKED):
         migrate(database_url)
     assert ask(database_url, "SELECT schema_version FROM mirror") == [(5,)]
@@ -266,11 +265,11 @@ def test_samples_stay_in_their_tablespace(server):
     assert "typed_values_in_order" not in names
 
 
-def test_version_8_keeps_the_rows_of_samples_and_the_views_of_users(database_url):
-    url = earlier(database_url, 7)
+def test_a_new_column_rewrites_no_row_and_keeps_the_views_of_users(database_url):
+    url = earlier(database_url)
     execute(url, "CREATE VIEW own AS SELECT series, count FROM v_totals")
     row_ids = "SELECT count(*)" if url.startswith("sqlite") else "SELECT xmin::text, ctid::text"
-    queries = ("SELECT * FROM own", f"{row_ids} FROM sample_rows", f"{row_ids} FROM totals")
+    queries = ("SELECT * FROM own", f"{row_ids} FROM totals")
     before = [ask(url, each) for each in queries]
     migrate(url)
     assert [ask(url, each) for each in queries] == before

@@ -1,4 +1,4 @@
-"""Version 8 of the mirror's tables derives what fleet rules depend on, and keeps users' views."""
+"""Version 10 of the mirror's tables derives what fleet rules depend on, and keeps users' views."""
 
 from contextlib import closing
 
@@ -28,7 +28,7 @@ def test_earlier_sign_offs_and_models_get_their_rows(database_url):  # noqa: F81
         definitions = """SELECT indexname, indexdef FROM pg_indexes WHERE schemaname = 'public'
             UNION SELECT viewname, definition FROM pg_views WHERE viewname LIKE 'v\\_%'"""
     fresh = sorted(ask(database_url, definitions))
-    downgrade(database_url, 7)
+    downgrade(database_url, 5)
     execute(database_url, "CREATE VIEW own AS SELECT * FROM v_updates")
     with closing(Database.open(database_url)) as database:
         assert check(database).findings == ()

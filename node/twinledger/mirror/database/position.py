@@ -9,7 +9,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.header import BlockHeader
 from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.migrations import FORMAT
+from twinledger.mirror.database.migrations import FORMAT, migrated_as
 
 _LABEL_COLUMNS: Final = frozenset({"chain_id", "schema_version"})
 """The columns that the table `mirror` has in every version."""
@@ -81,7 +81,7 @@ def identify(
     label = read_label(connection, database_name)
     if label is None:
         return None
-    if not (any_version or FORMAT.is_usable(label.version)):
+    if not (any_version or FORMAT.is_usable(migrated_as(label.version))):
         detail = f"{database_name} is not migrated yet from version {label.version}"
         raise LedgerError(Code.DATABASE_OLDER, detail)
     tables = schema.metadata.tables.values()
@@ -109,7 +109,7 @@ def read_label(connection: Connection, database_name: str) -> Label | None:
     if len(rows) != 1 or type(rows[0].schema_version) is not int:
         raise LedgerError(Code.DATABASE_DAMAGED, f"{database_name} does not say which it is")
     chain_id, version = rows[0]
-    if not FORMAT.knows(version):
+    if not FORMAT.knows(migrated_as(version)):
         code = Code.DATABASE_NEWER if version > FORMAT.version else Code.DATABASE_OLDER
         detail = f"{database_name} has tables of version {version}, not {FORMAT.version}"
         raise LedgerError(code, detail)

@@ -731,25 +731,27 @@ HISTORY_TABLES: Final = (
 )
 VERSION_TABLES: Final = (record_versions, version_summaries, version_checkpoints, tree_pages)
 ADDED_IN: Final = {
-    **dict.fromkeys((series_ids, sample_rows, typed_values), 7),
-    **dict.fromkeys((sign_offs, fleet_rules, model_families), 8),
-    **dict.fromkeys((approvals, approval_seats, approval_twins, approval_attempts), 8),
-    **dict.fromkeys((corrections, replaced_samples), 8),
-    **dict.fromkeys((alarms, alarm_closings, alarm_counts, followed_rules, rule_runs, fan_outs), 9),
+    **dict.fromkeys((series_ids, sample_rows, typed_values), 10),
+    **dict.fromkeys((sign_offs, fleet_rules, model_families), 10),
+    **dict.fromkeys((approvals, approval_seats, approval_twins, approval_attempts), 10),
+    **dict.fromkeys((corrections, replaced_samples), 10),
+    **dict.fromkeys(
+        (alarms, alarm_closings, alarm_counts, followed_rules, rule_runs, fan_outs), 10
+    ),
     **dict.fromkeys((record_versions, version_ranges, replay_failures), 10),
-    **dict.fromkeys((version_summaries, version_checkpoints, tree_pages), 11),
-    **dict.fromkeys((lake, lake_files, iceberg_tables, iceberg_namespace_properties), 12),
-    **dict.fromkeys((moved_days, moved_stretches), 12),
-    **dict.fromkeys(EPISODE_TABLES, 13),
-    **dict.fromkeys((custody, custody_entries, approval_hand_overs), 14),
+    **dict.fromkeys((version_summaries, version_checkpoints, tree_pages), 15),
+    **dict.fromkeys((lake, lake_files, iceberg_tables, iceberg_namespace_properties), 15),
+    **dict.fromkeys((moved_days, moved_stretches), 15),
+    **dict.fromkeys(EPISODE_TABLES, 15),
+    **dict.fromkeys((custody, custody_entries, approval_hand_overs), 15),
 }
-"""The first version of each table that a database of release 1.0.0 lacks."""
+"""The first released version of each table that a database of release 1.0.0 lacks."""
 NULL_BEFORE: Final = {
-    **dict.fromkeys((relationships.c.properties, updates.c.approval, totals.c.corrections), 8),
-    **dict.fromkeys((firings.c.related_id, rule_inputs.c.relationship), 9),
-    **{rule_versions.c[name]: 9 for name in ("follows", "parties", "duration_us")},
+    **dict.fromkeys((relationships.c.properties, updates.c.approval, totals.c.corrections), 10),
+    **dict.fromkeys((firings.c.related_id, rule_inputs.c.relationship), 10),
+    **{rule_versions.c[name]: 10 for name in ("follows", "parties", "duration_us")},
 }
-"""The first version of each later column that is NULL, or else 0, in all rows of protocol 1."""
+"""The first released version of each later column. In rows of protocol 1 it is NULL or 0."""
 
 
 def is_in_version(table: Table, version: int) -> bool:

@@ -360,7 +360,7 @@ class Writer:
             if obstacle is None:
                 raise
             detail = f"{error.detail}; for its migration {obstacle}"
-            if not FORMAT.is_usable(version):
+            if not FORMAT.is_usable(migrated_as(version)):
                 raise LedgerError(error.code, detail) from None
             _logger.warning("going on without migrating until the next start: %s", detail)
 

@@ -174,10 +174,8 @@ def test_a_sound_database_has_no_findings(filled, monkeypatch):
 
 def test_a_change_in_any_table_is_found_with_its_key(shared, filled):
     others = {"version_ranges", "replay_failures"}  # the first has its findings in record_versions
-    others |= {"version_summaries", "version_checkpoints", "tree_pages"}  # see test_checkpoints
-    others |= {it.name for it, since in schema.ADDED_IN.items() if since == 12}  # the lake's
-    others |= {it.name for it, since in schema.ADDED_IN.items() if since == 14}  # see test_custody
-    others |= {it.name for it in schema.EPISODE_TABLES}  # see episodes/test_upkeep
+    # See test_checkpoints, test_custody, episodes/test_upkeep and the tests of the lake.
+    others |= {table.name for table, since in schema.ADDED_IN.items() if since == 15}
     assert {*TAMPERED, *others} == {*schema.metadata.tables, "samples"}
     for statement, _ in TAMPERED.values():
         tamper(shared[0], statement)

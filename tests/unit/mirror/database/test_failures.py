@@ -88,7 +88,8 @@ def test_a_database_of_another_chain_or_version_is_refused_untouched(shared, wri
     writer.close()
     with refused(Code.DATABASE_OF_OTHER_CHAIN):
         Writer(database, bytes(32))
-    versions = {FORMAT.version + 1: Code.DATABASE_NEWER, FORMAT.oldest - 1: Code.DATABASE_OLDER}
+    versions = {FORMAT.version + 1: Code.DATABASE_NEWER}
+    versions |= dict.fromkeys((4, 9, 14), Code.DATABASE_OLDER)  # no release wrote them
     for version, code in versions.items():
         execute(url, f"UPDATE mirror SET schema_version = {version}")
         assert_refused_untouched(url, code)

@@ -75,9 +75,6 @@ def test_a_sale_in_the_transaction_of_the_first_hand_over_moves_a_thing_only_if_
         op.transfer_twin("crate", "utility"),
         by=BOTH,
     )
-    box.writer.close()
-    downgrade(database_url, 14)
-    box.writer = Writer(box.database, box.chain.genesis.chain_id)
     assert [box.query(twins.get, it, time_us=at(20)).custodian for it in sales] == [*OTHER.values()]
     for name in sales:
         _compare(box, name)
@@ -111,7 +108,7 @@ def test_views_pages_and_the_ledger_agree_after_any_operations_and_a_migration(
                 block += choices.choices([sale, passing, report], [8, turn, turn / 2])
             box.append(*(box.chain.sign(each, by=BOTH) for each in block))
         box.writer.close()
-        downgrade(database_url, 13)
+        downgrade(database_url, 10)
         box.writer = Writer(box.database, box.chain.genesis.chain_id)
         assert check(box.database).findings == ()
         for name in names:

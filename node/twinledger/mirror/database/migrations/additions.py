@@ -12,16 +12,10 @@ from sqlalchemy import Connection, exc, text
 
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import printable
+from twinledger.mirror.database.migrations.statements import is_sqlite, run
 
 _DETAIL_LENGTH_MAX: Final = 1_000
 _HAS_DEPENDENTS: Final = "2BP01"
-_SQLITE: Final = {"name": "TEXT", "double": "DOUBLE", "bytes": "BLOB", "end": " WITHOUT ROWID"}
-_POSTGRESQL: Final = {
-    "name": 'TEXT COLLATE "C"',
-    "double": "DOUBLE PRECISION",
-    "bytes": "BYTEA",
-    "end": "",
-}
 _LOST_WITH_A_TABLE: Final = """
     SELECT 'the trigger ' || tgname FROM pg_trigger
         WHERE tgrelid = to_regclass(:name) AND NOT tgisinternal
@@ -56,28 +50,6 @@ class DependentView(NamedTuple):
     options: str | None
 
 
-def run(connection: Connection, statement: str) -> None:
-    """Runs a statement in which no character stands for a parameter."""
-    connection.exec_driver_sql(statement, execution_options={"no_parameters": True})
-
-
-def create(connection: Connection, template: str) -> None:
-    """Runs a definition with the database's ``{name}``, ``{double}``, ``{bytes}`` and ``{end}``."""
-    run(connection, template.format(**_SQLITE if is_sqlite(connection) else _POSTGRESQL))
-
-
-def create_tables(connection: Connection, columns_by_name: Mapping[str, str]) -> None:
-    """Creates tables whose columns are written as for `create`."""
-    for name, columns in columns_by_name.items():
-        create(connection, f"CREATE TABLE {name} ({columns}){{end}}")
-
-
-def create_indexes(connection: Connection, columns_by_name: Mapping[str, str]) -> None:
-    """Creates indexes, each given as ``table (columns)``."""
-    for name, columns in columns_by_name.items():
-        run(connection, f"CREATE INDEX {name} ON {columns}")
-
-
 def require_unused(connection: Connection, *names: str) -> None:
     """Raises DATABASE_MIGRATION_BLOCKED if a table, view or index has one of these names."""
     query = "SELECT 1 WHERE to_regclass(quote_ident(current_schema()) || '.' || :name) IS NOT NULL"
@@ -91,7 +63,7 @@ def require_unused(connection: Connection, *names: str) -> None:
 def require_replaceable(connection: Connection, table: str, base: str) -> None:
     """Raises DATABASE_MIGRATION_BLOCKED if a table has what its view of `base` cannot have."""
     query = _LOST_WITH_A_SQLITE_TABLE if is_sqlite(connection) else _LOST_WITH_A_TABLE
-    if lost := [each for (each,) in _rows(connection, query, table)]:
+    if lost := [description for (description,) in _rows(connection, query, table)]:
         advice = f"afterwards use the table {base} in its place"
         raise _blocked(f"{table} becomes a view, which cannot keep {', '.join(lost)}; {advice}")
 
@@ -127,7 +99,7 @@ def indexes_on(connection: Connection, table: str) -> list[str]:
     if is_sqlite(connection):
         query = """SELECT sql FROM sqlite_master
             WHERE type = 'index' AND lower(tbl_name) = :name AND sql IS NOT NULL"""
-    return [each for (each,) in _rows(connection, query, table)]
+    return [statement for (statement,) in _rows(connection, query, table)]
 
 
 def views_on(connection: Connection, table: str) -> list[DependentView]:
@@ -172,7 +144,7 @@ def copy_rights(connection: Connection, source: str, target: str) -> None:
     for role in {grant.role for grant in _rows(connection, _GRANTS, target)}:
         run(connection, f"REVOKE ALL ON {target} FROM {role}")
     names = "SELECT quote_ident(attname) FROM pg_attribute WHERE attrelid = to_regclass(:name)"
-    columns = {None, *(each for (each,) in _rows(connection, names, target))}
+    columns = {None, *(column for (column,) in _rows(connection, names, target))}
     for role, privilege, is_grantable, column in _rows(connection, _GRANTS, source):
         if column in columns:
             what = f"{privilege} ({column})" if column else privilege
@@ -215,11 +187,6 @@ def _valid_sqlite_views(connection: Connection) -> set[str]:
                 connection.exec_driver_sql(f"SELECT * FROM {quote(name)} LIMIT 0").close()  # noqa: S608
                 valid.add(name)
     return valid
-
-
-def is_sqlite(connection: Connection) -> bool:
-    """As in `connecting`, which imports the migrations."""
-    return connection.dialect.name == "sqlite"
 
 
 def _rows(connection: Connection, query: str, name: str) -> Sequence[Any]:
