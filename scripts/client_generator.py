@@ -54,17 +54,16 @@ def sources() -> list[Path]:
 
 
 def next_step(code: Code, how_to_declare: str) -> str:
-    """Returns a code's advice for these clients, which know protocol 2 and no second case."""
+    """Returns a code's advice for these clients, which have no private data and no second case."""
     entry = CATALOGUE[code]
     if code is Code.PROPERTY_IS_PRIVATE:
         return (
-            "Check the name. For a private value or series, use REST or the Python SDK: this client"
+            "Check the name. For a private value, use REST or the Python SDK: this client"
             " has none. To show a new or erased name to every member for ever,"
             f" {how_to_declare}. If the transaction is in a block, every member can see its values."
         )
-    if code is Code.PROTOCOL_UNKNOWN:
-        private = "For a private series, use REST or the Python SDK: this client has none."
-        return f"{private} In other cases: {entry.next_step}"
+    if code is Code.SERIES_IS_PRIVATE:
+        return "To read or write a private series, use REST or the Python SDK: this client cannot."
     if case := entry.second_case:
         _, words, advice = case
         return f"{entry.next_step} But if it needs {words}: {advice}"
@@ -100,9 +99,9 @@ def typescript_codes() -> str:
         if entry.waiting_helps:
             fields["waitingHelps"] = True
         if entry.special_case:
-            name, words, own_advice = entry.special_case
+            name, _, own_advice = entry.special_case
             is_covered = code is Code.PROPERTY_IS_PRIVATE  # its own names the options of Python
-            fields["specialCase"] = name, words, advice if is_covered else own_advice
+            fields["specialCase"] = name, advice if is_covered else own_advice
         entries.append(f"  {code}: {json.dumps(fields)},\n")
     names = "".join(f'\n  | "{code}"' for code in CATALOGUE)
     return (
@@ -112,8 +111,8 @@ def typescript_codes() -> str:
         "  readonly nextStep: string;\n"
         "  /** The same request may succeed later, unchanged. */\n"
         "  readonly waitingHelps?: true;\n"
-        "  /** A value of the field `case`, its words in a detail, and its own `nextStep`. */\n"
-        "  readonly specialCase?: readonly [string, string, string];\n}\n\n"
+        "  /** A value of the field `case`, and its own `nextStep`. */\n"
+        "  readonly specialCase?: readonly [string, string];\n}\n\n"
         "export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {\n"
         f"{''.join(entries)}}};\n"
     )

@@ -13,7 +13,6 @@ from twinledger.client import LedgerError, RecordingError, Rejected, Role
 from twinledger.client import operations as op
 from twinledger.connectors import Outbox, Reading
 from twinledger.core.ledger.catalogue.steps import Step
-from twinledger.core.ledger.read_token import PROTOCOL_METADATA_KEY
 from twinledger.testing import TestLedger
 
 
@@ -75,14 +74,6 @@ def test_the_outbox_of_a_device_sends_its_readings_the_next_day(net, tmp_path: P
 
     asyncio.run(send())
     assert [each.count for each in net.client().twins.get("pump").series] == [1]
-
-
-def test_an_older_client_gets_a_code_for_which_it_waits(net: TestLedger, monkeypatch):
-    entry = (PROTOCOL_METADATA_KEY, "2")
-    monkeypatch.setattr("twinledger.client.connection.read_tokens._PROTOCOL", entry)
-    monkeypatch.setattr("twinledger.client.connection.attempts.RETRYABLE", frozenset())
-    output = User().fail("RATE_LIMITED", "twin", "create", "fan", "--profile", net.profile_file())
-    assert "daily allowance" in output
 
 
 @pytest.mark.parametrize("size", ["500", "0MiB", "much", "1e9GB"])

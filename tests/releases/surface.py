@@ -251,14 +251,17 @@ def _go() -> Entries:
 def _typescript() -> Entries:
     """Reads the sources as Biome lays them out."""
     source, exported = _CLIENTS / "typescript" / "src", set[str]()
-    for module in (
-        "index",
-        "client/operations",
-        "verify/index",
-        "verify/result",
-        "verify/case-result",
-    ):
-        text = (source / f"{module}.ts").read_text("utf-8")
+    files_of_subjects = [
+        ("index", "index"),
+        ("client/operations", "client/operations"),
+        ("verify/index", "verify/index"),
+        ("verify/result", "verify/result"),
+        ("verify/result", "verify/ledger-types"),
+        ("verify/case-result", "verify/case-result"),
+        ("verify/case-result", "verify/ledger-types"),
+    ]
+    for module, name in files_of_subjects:  # `verify/index` exports the types of the last three
+        text = (source / f"{name}.ts").read_text("utf-8")
         names = re.findall(r"(?m)^export (?:\* as|(?:async )?\w+) (\w+)", text)
         for listed in re.findall(r"(?m)^export (?:type )?\{([^}]*)\}", text):
             names += re.findall(r"(\w+)\s*(?:,|$)", listed)

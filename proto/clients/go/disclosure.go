@@ -50,7 +50,6 @@ func (l *Ledger) isOrdered(ctx context.Context, n *node, t *Transaction) bool {
 }
 
 // firstRefusal returns the refusal of the first value that an untrusted node must not see, or nil.
-// A private series has the code of a private property, as nodes send it to this client.
 func (v plainValues) firstRefusal(statuses map[twinPath]pb.PathStatus) *Error {
 	refuse := func(i int, code Code, reason string) *Error {
 		const format = "%+.80q of %+.80q %s; it was kept out of the blocks (operation %d, counted from 0)"
@@ -72,7 +71,7 @@ func (v plainValues) firstRefusal(statuses map[twinPath]pb.PathStatus) *Error {
 				return refuse(i, ErrPropertyIsPrivate, "has a name that is or was private")
 			}
 		default:
-			return refuse(i, ErrPropertyIsPrivate, "is a private series")
+			return refuse(i, ErrSeriesIsPrivate, "is a private series")
 		}
 	}
 	if v.changesPrivacy {

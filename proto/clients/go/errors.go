@@ -127,28 +127,22 @@ func nodeError(code Code, message string, retryAfter time.Duration, fields map[s
 	}
 	message = strings.TrimPrefix(strings.TrimPrefix(message, entry.sentence), ": ")
 	failure.Detail = printable(strings.TrimSuffix(message, "."))
-	failure.Fields = fieldsOf(fields, failure.Detail)
+	failure.Fields = fieldsOf(fields)
 	if failure.Code == ErrInternal || failure.noAnswer() {
 		failure.verdict = undecided
 	}
 	return failure
 }
 
-var (
-	fieldName     = regexp.MustCompile(`^[a-z][a-z0-9_]{0,31}$`)
-	keptOutEnding = regexp.MustCompile(`it was kept out of the blocks \(operation (\d{1,9}), counted from 0\)$`)
-)
+var fieldName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,31}$`)
 
-// fieldsOf bounds a node's fields. One of release 1.1.0 sends none, so its sentence is read instead.
-func fieldsOf(sent map[string]string, detail string) map[string]string {
+// fieldsOf bounds the number and the size of a node's fields.
+func fieldsOf(sent map[string]string) map[string]string {
 	fields := map[string]string{}
 	for name, value := range sent {
 		if len(fields) < 16 && fieldName.MatchString(name) && len([]rune(value)) <= 512 {
 			fields[name] = printable(value)
 		}
-	}
-	if match := keptOutEnding.FindStringSubmatch(detail); match != nil && len(sent) == 0 {
-		fields["kept_out"] = match[1]
 	}
 	return fields
 }

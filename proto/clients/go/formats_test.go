@@ -246,9 +246,29 @@ func TestNamesAreEscapedAndReadAsInPython(t *testing.T) {
 	failsWith(t, errorOf(EscapeTwinID("a"+strings.Repeat("\u0316", 31))), ErrBadTwinID)
 }
 
-func TestOnlyANodeWithoutFieldsHasItsSentenceRead(t *testing.T) {
-	const sentence = "price; it was kept out of the blocks (operation 2, counted from 0)"
-	equal(t, nodeError(ErrPropertyIsPrivate, sentence, 0, nil).Fields["kept_out"], "2")
+func TestOnlyWellFormedFieldsOfANodeAreKept(t *testing.T) {
 	sent := map[string]string{"twin": "pump-7", "No name": "x"}
-	equal(t, len(nodeError(ErrPropertyIsPrivate, sentence, 0, sent).Fields), 1)
+	equal(t, nodeError(ErrPropertyIsPrivate, "price", 0, sent).Fields, map[string]string{"twin": "pump-7"})
+}
+
+func TestTheLastPublicSampleOfAPrivateSeriesNeverPassesForTheLatest(t *testing.T) {
+	message := &pb.Twin{
+		Series:        []*pb.Series{{Name: "battery"}, {Name: "pulse"}},
+		PrivateSeries: []*pb.PrivateSeriesRecord{{Name: "pulse"}},
+	}
+	twin := Must(Twins{}.twinOf(&pb.GetTwinResponse{Twin: message}))
+	equal(t, twin.Partial, true)
+	equal(t, len(twin.Message.Series), 1)
+	equal(t, twin.Message.Series[0].Name, "battery")
+}
+
+func TestPrivateSamplesNeverPassForNone(t *testing.T) {
+	for _, operation := range []*pb.Operation{
+		{Kind: &pb.Operation_BindSeries{BindSeries: &pb.BindSeries{}}},
+		{Kind: &pb.Operation_CommitSegment{CommitSegment: &pb.CommitSegment{}}},
+	} {
+		update := updateOf(&pb.TwinUpdate{Operation: operation}, Cursor{})
+		equal(t, update.Withheld, true)
+		failsWith(t, errorOf(update.Samples()), ErrSeriesIsPrivate)
+	}
 }

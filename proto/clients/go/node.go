@@ -138,6 +138,9 @@ func (n *node) Invoke(ctx context.Context, method string, request, response any,
 	return nil
 }
 
+// protocolVersion is the newest protocol that this client knows. Every call announces it.
+const protocolVersion = "3"
+
 func (n *node) token(method string) (metadata.MD, error) {
 	n.tokensMu.Lock()
 	defer n.tokensMu.Unlock()
@@ -152,10 +155,7 @@ func (n *node) token(method string) (metadata.MD, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Not 3: a node would then send private series, which this client would misread.
-		headers := metadata.Pairs(
-			"twinledger-read-token-bin", string(raw), "twinledger-protocol", "2", "twinledger-knows", "custody",
-		)
+		headers := metadata.Pairs("twinledger-read-token-bin", string(raw), "twinledger-protocol", protocolVersion)
 		n.tokens[method] = token{nowUs, headers}
 	}
 	return n.tokens[method].metadata, nil

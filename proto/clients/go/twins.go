@@ -46,9 +46,9 @@ type Twin struct {
 	Reported, Desired Values
 	// Private names the private and erased properties, such as "reported/price". This client cannot read their values.
 	Private []string
-	Partial bool   // it has parts that the identity may not read
+	Partial bool   // it has private series, or parts that the identity may not read
 	Height  uint64 // at which it was read
-	// Message also has the relationships, series, requests and origins. Its names are escaped.
+	// Message also has the relationships, public series, requests and origins. Its names are escaped.
 	Message *pb.Twin
 }
 
@@ -57,6 +57,7 @@ func (t Twins) twinOf(answer *pb.GetTwinResponse) (*Twin, error) {
 	if m == nil {
 		return nil, errorf(ErrAnswerUnproven, "the answer has no twin")
 	}
+	omitPrivateSeries(m)
 	twin := &Twin{
 		ID: m.TwinId, Name: TwinName(m.TwinId), Model: m.Model, Owner: m.Owner, Version: m.Version, Retired: m.Retired,
 		Reported: Values{}, Desired: Values{}, Partial: m.Partial, Height: answer.Height, Message: m,
@@ -81,6 +82,15 @@ func (t Twins) twinOf(answer *pb.GetTwinResponse) (*Twin, error) {
 		}
 	}
 	return twin, nil
+}
+
+// omitPrivateSeries removes the summaries of series that have turned private, and marks the twin as partial.
+// Such a summary ends with the last public sample, which would pass for the latest.
+func omitPrivateSeries(twin *pb.Twin) {
+	for _, private := range twin.PrivateSeries {
+		twin.Series = slices.DeleteFunc(twin.Series, func(series *pb.Series) bool { return series.Name == private.Name })
+		twin.Partial = true
+	}
 }
 
 // overlap reports whether one path lies at, above or below the other.

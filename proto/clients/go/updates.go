@@ -49,6 +49,10 @@ func (c Cursor) isAfter(other Cursor) bool {
 }
 
 // A TwinUpdate is one update of one twin, as History and Watch yield it.
+//
+// This client reads no private samples. So that none is skipped unnoticed, an update of a private series
+// is entirely withheld. A watch also yields a withheld update without a twin or a version for each
+// segment of private samples that may belong to its twins.
 type TwinUpdate struct {
 	TwinID, TwinName string
 	Version          uint64 // the twin's version after the update
@@ -64,10 +68,20 @@ type TwinUpdate struct {
 
 func updateOf(m *pb.TwinUpdate, cursor Cursor) *TwinUpdate {
 	update := &TwinUpdate{m.TwinId, TwinName(m.TwinId), m.Version, "", m.Withheld, cursor, m}
-	if kind := kindOf(m.Operation); kind != nil {
+	if isOfPrivateSeries(m.Operation) {
+		update.Withheld = true
+	} else if kind := kindOf(m.Operation); kind != nil {
 		update.Kind = string(kind.Name())
 	}
 	return update
+}
+
+func isOfPrivateSeries(operation *pb.Operation) bool {
+	switch operation.GetKind().(type) {
+	case *pb.Operation_BindSeries, *pb.Operation_UnshareSeries, *pb.Operation_EraseSeries, *pb.Operation_CommitSegment:
+		return true
+	}
+	return false
 }
 
 // A Change is one change of one property.
@@ -184,7 +198,10 @@ func (u *TwinUpdate) Corrections() (corrections []Correction, err error) {
 }
 
 func (u *TwinUpdate) checkReadable() error {
-	if u.Withheld && u.Kind == "" {
+	if isOfPrivateSeries(u.Message.Operation) {
+		const advice = "check Withheld first, and read its samples with REST"
+		return errorf(ErrSeriesIsPrivate, "the update at %s is withheld; %s", cursorOf(u.Message.Origin.GetCursor()), advice)
+	} else if u.Withheld && u.Kind == "" {
 		const advice = "check Withheld first, and read the twin instead"
 		return errorf(ErrAccessDenied, "version %d of %s is withheld; %s", u.Version, printable(u.TwinID), advice)
 	} else if _, err := Marshal(u.Message.Operation); err != nil || u.Kind == "" {
@@ -249,7 +266,7 @@ type Watch struct {
 func (t Twins) Watch(ctx context.Context, watch Watch) iter.Seq2[*TwinUpdate, error] {
 	return sequence(func(yield func(*TwinUpdate) bool) error {
 		var b builder
-		request := &pb.WatchRequest{Prefix: b.name(escapePrefix, watch.Prefix)}
+		request := &pb.WatchRequest{Prefix: b.name(escapePrefix, watch.Prefix), Segments: true}
 		for _, name := range watch.Twins {
 			if request.TwinIds = append(request.TwinIds, b.name(EscapeTwinID, name)); strings.Contains(name, "*") {
 				b.fail(errorf(ErrBadTwinID, "%+.40q; a watch has no wildcards", name))

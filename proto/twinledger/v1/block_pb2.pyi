@@ -214,7 +214,7 @@ class Receipt(_message.Message):
     @_builtins.property
     def fields(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """What that detail says, for a program: see docs/errors, "Fields". Unproven, and empty whenever the
-        detail is. Nodes of release 1.1.0 and earlier send none.
+        detail is.
         """
 
     def __init__(

@@ -203,7 +203,7 @@ class Error(_message.Message):
     @_builtins.property
     def fields(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """What the message says, for a program: see docs/errors, "Fields". In a gRPC error, each is an entry
-        of ErrorInfo.metadata, with "field_" before its name. Nodes of release 1.1.0 and earlier send none.
+        of ErrorInfo.metadata, with "field_" before its name.
         """
 
     def __init__(

@@ -81,9 +81,7 @@ class PeerStatus(_message.Message):
     round_trip_us: _builtins.int
     """How many microseconds a message takes to it and back; absent while that is not known."""
     reaches_node: _builtins.bool
-    """True while its messages reach this node, which is the other direction than that of `connected`.
-    Absent in release 1.0.0.
-    """
+    """True while its messages reach this node, which is the other direction than that of `connected`."""
     def __init__(
         self,
         *,
@@ -332,15 +330,13 @@ class GetStatusResponse(_message.Message):
     the connected nodes; microseconds.
     """
     ready: _builtins.bool
-    """Whether clients should be sent to it, as its health service says; absent in release 1.0.0."""
+    """Whether clients should be sent to it, as its health service says."""
     backed_up_at_us: _builtins.int
-    """When it last sent a whole backup of its chain; microseconds since 1970, 0 if it never did.
-    Absent in release 1.0.0.
-    """
+    """When it last sent a whole backup of its chain; microseconds since 1970, 0 if it never did."""
     proposal_expires_at_us: _builtins.int
     """When the next open proposal expires; microseconds since 1970. Absent if none is open."""
     protocol: _builtins.int
-    """The protocol version of the next block; absent in release 1.0.0."""
+    """The protocol version of the next block."""
     pending_protocol: _builtins.int
     """A newer version that is agreed on, but has not begun; absent if there is none."""
     pending_protocol_height: _builtins.int
@@ -371,11 +367,11 @@ class GetStatusResponse(_message.Message):
 
     @_builtins.property
     def protocol_versions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
-        """The protocol versions that it executes, ascending. Empty in release 1.0.0, which executes 1."""
+        """The protocol versions that it executes, ascending."""
 
     @_builtins.property
     def growth(self) -> Global___Growth:
-        """How fast its data grows. Absent in releases 1.0.0 and 1.1.0."""
+        """How fast its data grows."""
 
     @_builtins.property
     def private_series(self) -> Global___HeldSeries:

@@ -4,7 +4,7 @@ isort:skip_file
 The token that every call of a client carries, as metadata `twinledger-read-token-bin`.
 
 A client also names the newest protocol that it understands, as in `twinledger-protocol: 3`.
-The default is 1. What depends on a later protocol is withheld, or refused with PROTOCOL_UNKNOWN.
+A node refuses an outdated client with PROTOCOL_UNKNOWN. One that names none counts as up to date.
 """
 
 from google.protobuf import descriptor as _descriptor

@@ -856,12 +856,11 @@ class ListTwinsRequest(_message.Message):
     def sign_off_parties(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Only twins with a sign-off, visible to the caller, that has one of these as a party: an
         identity (member/name), or a member with all its roles and identities. At most 100. Empty: all.
-        Nodes up to release 1.1.0 ignore it.
         """
 
     @_builtins.property
     def twin_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Only the twins with these ids. At most 100. Empty: all. Nodes up to release 1.1.0 ignore it."""
+        """Only the twins with these ids. At most 100. Empty: all."""
 
     def __init__(
         self,
@@ -1044,7 +1043,7 @@ class GetTotalsRequest(_message.Message):
     @_builtins.property
     def periods(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Answer for each of these months, days or hours of the range instead, at most 1,000. They are
-        named like 2026-12, 2026-12-24 and 2026-12-24T18. Nodes of release 1.1.0 and earlier ignore it.
+        named like 2026-12, 2026-12-24 and 2026-12-24T18.
         """
 
     def __init__(

@@ -113,7 +113,6 @@ class TwinServiceServicer(object):
     def GetTwinStream(self, request_iterator, context):
         """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
         checked and counted like a call with the stream's token, and the first error ends the stream.
-        Nodes of release 1.1.0 and earlier lack it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -40,7 +40,6 @@ class TwinServiceStub:
     GetTwinStream: _grpc.StreamStreamMultiCallable[_twin_service_pb2.GetTwinRequest, _twin_service_pb2.GetTwinResponse]
     """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
     checked and counted like a call with the stream's token, and the first error ends the stream.
-    Nodes of release 1.1.0 and earlier lack it.
     """
     GetTwins: _grpc.UnaryUnaryMultiCallable[_twin_service_pb2.GetTwinsRequest, _twin_service_pb2.GetTwinsResponse]
     """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
@@ -79,7 +78,6 @@ class TwinServiceAsyncStub(TwinServiceStub):
     GetTwinStream: _aio.StreamStreamMultiCallable[_twin_service_pb2.GetTwinRequest, _twin_service_pb2.GetTwinResponse]  # type: ignore[assignment]
     """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
     checked and counted like a call with the stream's token, and the first error ends the stream.
-    Nodes of release 1.1.0 and earlier lack it.
     """
     GetTwins: _aio.UnaryUnaryMultiCallable[_twin_service_pb2.GetTwinsRequest, _twin_service_pb2.GetTwinsResponse]  # type: ignore[assignment]
     """Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
@@ -127,7 +125,6 @@ class TwinServiceServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_abc.Iterator[_twin_service_pb2.GetTwinResponse], _abc.AsyncIterator[_twin_service_pb2.GetTwinResponse]]:
         """Answers GetTwin requests one after the other, which costs less than a call for each. Each is
         checked and counted like a call with the stream's token, and the first error ends the stream.
-        Nodes of release 1.1.0 and earlier lack it.
         """
 
     @_abc_1.abstractmethod

@@ -142,7 +142,7 @@ def test_a_seller_keeps_the_thing_and_grants_the_writes_of_its_contract(net, con
     net.client().rules.add(CONTRACT.format(box))
     net.client().submit(op.accept_rule(f"maker/{box}", 1, grant_writes=True), certified=True)
     sale = {"twin": box, "receiver": "polar", "rules": [f"maker/{box}@1"], "keeps_custody": True}
-    with fails("RULES_NOT_AGREED"):
+    with fails("WRITES_NOT_GRANTED"):
         seller.call("sell", **sale)
     number = seller.call("sell", **sale, grants_writes=True)
     assert connected("polar/admin").call("approve", number=number) == "executed"

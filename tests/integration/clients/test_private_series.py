@@ -44,8 +44,23 @@ def test_no_read_takes_the_last_public_sample_for_the_latest_or_skips_a_private_
         twins = client.call("get", twin=twin), *client.call("list", prefix=twin)
         assert [each["series"] for each in twins] == [[], []]
         for call, arguments in (("history", {"twin": twin}), ("watched", {"count": 1})):
-            with pytest.raises(ClientError, match=r"is withheld|has a private series"):
+            with pytest.raises(ClientError, match="is withheld"):
                 client.call(call, **arguments)
+
+
+@pytest.mark.parametrize("verify", [False, True])
+@in_go_and_typescript
+def test_a_watch_is_not_disturbed_by_the_private_samples_of_other_twins(
+    site: Site, driver: Driver, ledger: SyncLedger, twin: str, verify: bool
+):
+    bed, pump = f"{twin}-bed", f"{twin}-pump"
+    ledger.submit(op.create_twin(bed), op.bind_series(bed, ["pulse"], READERS))
+    with site.connect(driver, verify=verify) as client:
+        client.call("watch", prefix=pump, after=client.call("create", twin=pump)["cursor"])
+        asyncio.run(record_at_once(site, bed, Samples([1_735_732_800_000_000], [61])))
+        client.call("update", twin=pump, set={"flow": 1})
+        [update] = client.call("watched", count=1)
+        assert update["version"] == 2
 
 
 @pytest.mark.parametrize("by_default", [False, True])
@@ -57,7 +72,7 @@ def test_a_sample_reaches_no_block_and_no_node_of_another_member(
     bind = op.bind_series(twin, ["pulse"], READERS)
     height = ledger.submit(op.set_private_model(twin, READERS) if by_default else bind).height
     for public in (False, True):
-        with pytest.raises(ClientError, match=r"PROPERTY_IS_PRIVATE.*use REST"):
+        with pytest.raises(ClientError, match=r"SERIES_IS_PRIVATE.*use REST"):
             client.call("record", twin=twin, samples=SAMPLES, public=public)
     samples = {"pulse": [(1_735_732_800_000_000, "a secret")]}
     behind_a_fault = messages(op.retire_twin("nobody"), op.record(twin, samples))
@@ -65,7 +80,7 @@ def test_a_sample_reaches_no_block_and_no_node_of_another_member(
         ForeignNode(site) as proxy,
         ForeignNode(site, "third-1") as third,
         site.connect(driver, profile=profile_of(proxy, third)) as other,
-        pytest.raises(ClientError, match=r"PROPERTY_IS_PRIVATE.*use REST"),
+        pytest.raises(ClientError, match=r"SERIES_IS_PRIVATE.*use REST"),
     ):
         other.call("submit", operations=behind_a_fault)
     assert ledger.linearize() == height
@@ -95,13 +110,13 @@ def test_no_other_member_sees_a_sample_whose_series_has_just_turned_private(
             other.call("submit", operations=messages(op.record(later, {"pulse": [(time_us, 1)]})))
         ledger.submit(op.bind_series(twin, ["pulse"], READERS), op.create_twin(later, model=twin))
         for name, public in product((twin, later), (False, True)):
-            with pytest.raises(ClientError, match="PROPERTY_IS_PRIVATE"):
+            with pytest.raises(ClientError, match="SERIES_IS_PRIVATE"):
                 other.call("record", twin=name, samples=SAMPLES, public=public)
         secret = with_creation(at_once, twin, "a secret")
         sample = op.record(at_once, {"pulse": [(time_us, "a secret")]})
         asked = op.ask_approval([op.create_twin(at_once, model=twin), sample], READERS, "a bed")
         for operations in (secret, [*messages(op.create_twin(twin)), *secret], messages(asked)):
-            with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
+            with fails("SERIES_IS_PRIVATE", type="Rejected"):
                 other.call("submit", operations=operations)
         bound_late = with_creation(f"{twin}-open", "Open", "a secret")[1:]
         bound_late += messages(op.bind_series(f"{twin}-open", ["pulse"], READERS))

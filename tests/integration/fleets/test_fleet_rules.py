@@ -4,13 +4,11 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
-import grpc
 import pytest
 
 from tests.support.cli.user import User
 from tests.support.ledger.refusals import refused
 from tests.support.nodes.previewing import BIG_PACK, PACK, Site
-from tests.support.nodes.single_node import code_of
 from twinledger.client import (
     Code,
     Cursor,
@@ -20,11 +18,8 @@ from twinledger.client import (
     Role,
     SyncLedger,
 )
-from twinledger.client.connection import read_tokens
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.system.warning import redirected
-from twinledger.v1 import twin_service_pb2 as pb
-from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 
 DEVICES = "member:utility:device"
 NO_PRICE = ("access", "revoke", "--model", PACK, DEVICES, "read", "--path", "reported/price")
@@ -126,21 +121,9 @@ def test_a_rule_that_may_not_read_a_fleet_is_granted_that_once_as_advised(
     assert "utility/plausible@1 lacks the permission read at telemetry/soh of ruled" in output
 
 
-def test_a_client_of_the_first_release_gets_six_decisions_or_an_error(
-    site: Site, ledger: SyncLedger, monkeypatch: pytest.MonkeyPatch
-):
+def test_an_explanation_names_the_permission_to_correct(site: Site, ledger: SyncLedger):
     ledger.twins.create("old", model=PACK)
-    request = pb.ExplainAccessRequest(twin_id="old")
-    with monkeypatch.context() as patch:
-        patch.setattr(read_tokens, "_PROTOCOL", ("unknown", "1"))
-        stub = TwinServiceStub(site.node.channel_as(site.node.admin))
-        decisions = stub.ExplainAccess(request).decisions
-    assert [each.permission for each in decisions] == [1, 2, 3, 4, 5, 6]
     ledger.access.grant_fleet(PACK, "everyone", [Permission.WRITE, Permission.CORRECT])
-    with monkeypatch.context() as patch, pytest.raises(grpc.RpcError) as failure:  # noqa: PT012
-        patch.setattr(read_tokens, "_PROTOCOL", ("unknown", "1"))
-        stub.ExplainAccess(request)
-    assert code_of(failure.value) == "PROTOCOL_UNKNOWN"
     for trust in ((), ("--unverified",)):
         assert "\ncorrect  " in site.type("access", "explain", "utility/admin", "old", *trust)
 

@@ -21,13 +21,11 @@ def sender(caller: str = "utility/device", party: str = "utility") -> CallSender
 
 def a_caller() -> Any:
     """Stands for a caller of whom nothing is asked but whose turn it is."""
-    return SimpleNamespace(sender=sender(), is_outdated=False, lacks_protocol_3=False)
+    return SimpleNamespace(sender=sender())
 
 
 AUDITOR: Any = SimpleNamespace(
     sender=sender(),
-    is_outdated=False,
-    lacks_protocol_3=False,
     record=SimpleNamespace(
         identity=IdentityName("utility/auditor"), member="utility", role=Role.AUDITOR
     ),

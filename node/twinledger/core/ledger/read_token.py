@@ -20,9 +20,8 @@ from twinledger.v1.read_token_pb2 import ReadTokenBody
 
 METADATA_KEY: Final = "twinledger-read-token-bin"
 PROTOCOL_METADATA_KEY: Final = "twinledger-protocol"
-"""Beside its token, a client names the newest protocol version that it understands. Absent: 1."""
-KNOWS_CUSTODY_METADATA: Final = ("twinledger-knows", "custody")
-"""Sent by a client of protocol 2 that understands custody, but no private series."""
+"""Beside its token, a client names the newest protocol version that it knows. A node refuses an
+outdated client, and takes one that names no version for a present one."""
 LIFETIME_US: Final = 60_000_000
 """The longest a token may live."""
 CLOCK_SKEW_US: Final = 10_000_000

@@ -12,13 +12,12 @@ from typing import Final
 
 from cachetools import FIFOCache, LRUCache
 
-from twinledger.core.consortium.governance.protocol import NEWEST_VERSION, load_protocol
+from twinledger.core.consortium.governance.protocol import NEWEST_VERSION, refuse_outdated_client
 from twinledger.core.consortium.identities import IdentityRecord, find_identity
 from twinledger.core.consortium.members import Consortium, load_consortium
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import IdentityName
 from twinledger.core.ledger.read_token import (
-    KNOWS_CUSTODY_METADATA,
     METADATA_KEY,
     PROTOCOL_METADATA_KEY,
     UNKNOWN_SIGNER,
@@ -116,13 +115,13 @@ class Authenticator:
         Raises:
             LedgerError: TOKEN_MISSING, TOKEN_REFUSED, TOKEN_EXPIRED, TIME_UNCERTAIN,
                 IDENTITY_REVOKED, IDENTITY_NOT_VALID, ACCESS_DENIED, RATE_LIMITED,
-                HEIGHT_NOT_REACHED or BAD_REQUEST.
+                HEIGHT_NOT_REACHED, BAD_REQUEST or PROTOCOL_UNKNOWN.
         """
         record = self._authenticate(_token_in(metadata), method)
         require_audience(audience, record, self.member)
-        caller = Caller(self, record, audience, _protocol_in(metadata))
-        if caller.protocol < NEWEST_VERSION:
-            caller.knows_custody = any((k, v) == KNOWS_CUSTODY_METADATA for k, v in metadata)
+        if (announced := _announced_protocol(metadata)) is not None:
+            refuse_outdated_client(announced)
+        caller = Caller(self, record, audience)
         caller.take_one()
         return caller
 
@@ -200,34 +199,11 @@ class Caller:
     Attributes:
         record: Its identity record in the newest state.
         audience: The audience of the method that it calls.
-        protocol: The newest protocol version that it understands.
-        knows_custody: Whether it understands custody all the same, if it lacks protocol 3.
     """
 
     _authenticator: Authenticator
     record: IdentityRecord
     audience: Audience
-    protocol: int = NEWEST_VERSION
-    knows_custody: bool = False
-
-    @property
-    def is_outdated(self) -> bool:
-        """Whether the ledger has protocol 2 or a later one, and it understands only protocol 1.
-
-        Ask after reading: the answer can only change from False to True.
-        """
-        return self._lacks(2)
-
-    @property
-    def lacks_protocol_3(self) -> bool:
-        """The same for protocol 3."""
-        return self._lacks(3)
-
-    def _lacks(self, version: int) -> bool:
-        if self.protocol >= version:
-            return False
-        chain = self._authenticator.chain
-        return load_protocol(chain.newest).at((chain.applied_height or 0) + 1) >= version
 
     @property
     def sender(self) -> CallSender:
@@ -290,13 +266,15 @@ def visibility_of(caller: Caller, state: ChainReader) -> Visibility[ChainReader]
     return Visibility(state, caller.record, max(caller.now_us(), caller.block_time_us(state)))
 
 
-def _protocol_in(metadata: Iterable[tuple[str, str | bytes]]) -> int:
+def _announced_protocol(metadata: Iterable[tuple[str, str | bytes]]) -> int | None:
+    """Returns the newest protocol version that a caller says it knows; None if it does not say."""
     for key, value in metadata:
         if key == PROTOCOL_METADATA_KEY:
             if not isinstance(value, str) or not _PROTOCOL_NUMBER.fullmatch(value):
-                raise LedgerError(Code.BAD_REQUEST, f"{key} is a version's number, such as 2")
+                detail = f"{key} is a version's number, such as {NEWEST_VERSION}"
+                raise LedgerError(Code.BAD_REQUEST, detail)
             return int(value)
-    return 1
+    return None
 
 
 def _token_in(metadata: Iterable[tuple[str, str | bytes]]) -> bytes:

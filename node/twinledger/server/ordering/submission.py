@@ -9,7 +9,7 @@ receipt, and for a pending one the caller joins those who wait for it.
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from itertools import groupby
@@ -51,8 +51,6 @@ _EXPIRED_KEPT: Final = 100_000
 """How many expired transactions are remembered, so that their status can be reported."""
 
 Locations = dict[TransactionId, Location]
-Veto = Callable[[Sequence[Transaction]], Awaitable[Refusals]]
-"""Returns the refusals that depend on who submits some transactions."""
 
 
 class Locating:
@@ -233,7 +231,6 @@ class Submission:
         raws: Sequence[bytes],
         caller: Account,
         reserved: Sequence[int] = (),
-        veto: Veto | None = None,
     ) -> list[_Submitted]:
         """Admits transactions, and returns the status of each or the reason for its refusal.
 
@@ -247,7 +244,7 @@ class Submission:
         try:
             prepared = await self.preparation.prepared(raws, caller)
             async with self._locating.following(_expiries(prepared), caller.party) as locations:
-                statuses = await self._submit_all(prepared, locations, caller, held, veto)
+                statuses = await self._submit_all(prepared, locations, caller, held)
         finally:
             self.pool.release(caller, sum(held))
         # A parsed transaction may take fifty times its size, so keep only the pending ones.
@@ -265,13 +262,10 @@ class Submission:
         locations: Locations,
         caller: Account,
         held: deque[int],
-        veto: Veto | None,
     ) -> list[_Submitted]:
         """Admits transactions, some in each turn of the loop, and releases their `held` parts."""
         statuses, screened_at = list[_Submitted](), self.screening.progress
         exposing = await self.screening.refusals(_new(prepared, locations), caller.party)
-        if veto is not None:
-            exposing = await veto([*map(_parsed, _new(prepared, locations))]) | exposing
         for begin in range(0, len(prepared), ADMITTED_AT_ONCE):
             if len(prepared) > MAX_INLINE:
                 async with self._admitting.turn(caller.party):

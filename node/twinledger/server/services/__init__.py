@@ -9,6 +9,4 @@ and `proving`; `twin_service` with `updates`;
 `content_service`, `mirror_service`, `consortium_service`, `operator_service` and `health_service`;
 `approvals`; `peer_service` with `peer_proofs`; `holder_service`. `rendering` turns records into
 messages.
-`older_clients` refuses a client of protocol 1 what it would misread, and `before_protocol_3` with
-`before_custody` one of protocol 2.
 """

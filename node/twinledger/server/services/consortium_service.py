@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import ClassVar, Final
 
-from twinledger.core.consortium.governance.proposals import Proposal, count, proposal_key
+from twinledger.core.consortium.governance.proposals import count, proposal_key
 from twinledger.core.consortium.governance.protocol import PROTOCOL_KEY
 from twinledger.core.consortium.identities import (
     IdentityRecord,
@@ -28,7 +28,6 @@ from twinledger.server.calls.methods import (
     page_size,
     rpc,
 )
-from twinledger.server.services import before_protocol_3, older_clients
 from twinledger.server.services.approvals.listing import list_approvals
 from twinledger.server.services.approvals.previewing import preview_approval
 from twinledger.server.services.rendering import identity_message, member_message, origin_message
@@ -68,10 +67,8 @@ class ConsortiumService:
                 refuses_private_writes=not self.takes_private_writes,
             )
 
-    @rpc(Audience.PER_CALLER, FIELDS)
-    def list_proposals(
-        self, request: pb.ListProposalsRequest, caller: Caller
-    ) -> pb.ListProposalsResponse:
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def list_proposals(self, request: pb.ListProposalsRequest) -> pb.ListProposalsResponse:
         """Returns a page of proposals, the newest first."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
@@ -80,10 +77,6 @@ class ConsortiumService:
             numbers = range(first, max(0, first - size), -1)
             height = state.applied_height or 0
             records = {number: state.get(proposal_key(number)) or b"" for number in numbers}
-            for number, raw in records.items() if caller.is_outdated else ():
-                older_clients.check_proposal(state, Proposal.decode(number, raw), caller.now_us())
-            for number, raw in records.items() if caller.lacks_protocol_3 else ():
-                before_protocol_3.check_rule_record(proposal_key(number), raw)
             return pb.ListProposalsResponse(
                 proposals=[
                     pb.ProposalRecord(number=number, record=raw) for number, raw in records.items()
@@ -93,18 +86,14 @@ class ConsortiumService:
                 block_time_us=state.header(height).time_us,
             )
 
-    @rpc(Audience.PER_CALLER, FIELDS)
-    def list_identities(
-        self, request: pb.ListIdentitiesRequest, caller: Caller
-    ) -> pb.ListIdentitiesResponse:
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def list_identities(self, request: pb.ListIdentitiesRequest) -> pb.ListIdentitiesResponse:
         """Returns a page of identities."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             page = list(
                 islice(_identities(state, request.member, request.after_identity), size + 1)
             )
-            for record in page[:size] if caller.is_outdated else ():
-                older_clients.check_identity(record)
             return pb.ListIdentitiesResponse(
                 identities=[identity_message(record) for record in page[:size]],
                 next_after_identity=page[size - 1].identity if len(page) > size else "",
@@ -132,8 +121,8 @@ class ConsortiumService:
                 room -= len(raw)
             return page
 
-    @rpc(Audience.PER_CALLER, FIELDS)
-    def list_rules(self, request: pb.ListRulesRequest, caller: Caller) -> pb.ListRulesResponse:
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def list_rules(self, request: pb.ListRulesRequest) -> pb.ListRulesResponse:
         """Returns the records of one rule, or of a page of rules."""
         size, room = page_size(request.page_size), _PAGE_BYTES
         with self.chain.snapshot() as state:
@@ -146,11 +135,7 @@ class ConsortiumService:
                     break
                 versions = listing.version_keys(state.get, rule, members, request.version)
                 for key in (*listing.changing_keys(rule, members), *versions):
-                    if caller.is_outdated:
-                        older_clients.check_rule_record(state, key)
                     if raw := state.get(key):
-                        if caller.lacks_protocol_3:
-                            before_protocol_3.check_rule_record(key, raw)
                         page.records.add(key=key, value=raw)
                         room -= len(raw)
             return page
@@ -169,10 +154,7 @@ class ConsortiumService:
     ) -> pb.PreviewApprovalResponse:
         """Returns an approval, or the parties of a new one, and what executing it would do."""
         with self.chain.snapshot() as state:
-            preview = preview_approval(request, visibility_of(caller, state), self.chain_id)
-        if caller.lacks_protocol_3:
-            before_protocol_3.use_known_preview(preview, caller.protocol, caller.knows_custody)
-        return preview
+            return preview_approval(request, visibility_of(caller, state), self.chain_id)
 
 
 def _rule_names(state: ChainReader, request: pb.ListRulesRequest) -> Iterator[str]:

@@ -1,14 +1,12 @@
 """LedgerService: submitting, transaction status, blocks and the head."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar, Final
 
 from twinledger.core.consortium.convictions import convictions
-from twinledger.core.consortium.governance.protocol import load_protocol
-from twinledger.core.execution.transaction import Transaction
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.heads.evidence import Evidence, decode_evidence
@@ -31,16 +29,13 @@ from twinledger.server.certifying.heads import Heads
 from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.server.ordering.fair_queue import Account
 from twinledger.server.ordering.reads import ReadHeights
-from twinledger.server.ordering.screening import Refusals
 from twinledger.server.ordering.submission import (
     Outcome,
-    Settled,
     Submission,
     SubmissionStatus,
     settled,
 )
 from twinledger.server.segments.reading.source import ReadableFiles, SeriesReads
-from twinledger.server.services import before_protocol_3, older_clients
 from twinledger.server.services.outcomes import Outcomes, Result
 from twinledger.server.services.path_checks import check_paths
 from twinledger.server.services.private_names import find_private_names
@@ -86,7 +81,7 @@ class LedgerService:
             await outcomes.admit()
             _, transaction_id, outcome = await outcomes.next()
         if isinstance(outcome, LedgerError):
-            raise before_protocol_3.known_error(outcome, caller.protocol)
+            raise outcome
         return pb.SubmitResponse(status=self._status(caller, transaction_id, outcome))
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS, submits=True)
@@ -115,27 +110,7 @@ class LedgerService:
             self.submission,
             lambda locations: run(sender, settled, self.chain, locations),
             Account(sender.party, sender.caller),
-            partial(self._misunderstood, caller) if caller.lacks_protocol_3 else None,
         )
-
-    async def _misunderstood(self, caller: Caller, batch: Sequence[Transaction]) -> Refusals:
-        """Refuses the transactions that would not do what the user of an older client means."""
-        refusals = Refusals()
-        if not (caller.is_outdated or load_protocol(self.chain.newest).reads_as_2):
-            refuse = before_protocol_3.refuse_first_edition
-            refusals = {each.id: refusal for each in batch if (refusal := refuse(each))}
-
-        def check(erased: dict[names.TwinId, set[str]]) -> None:
-            with self.chain.snapshot() as state:
-                before_protocol_3.check_erasure(visibility_of(caller, state), erased)
-
-        for each in batch:
-            try:
-                if erased := before_protocol_3.erased_paths(each):
-                    await self.readers.run(caller.sender, check, erased)
-            except LedgerError as error:
-                refusals[each.id] = error.with_traceback(None)
-        return refusals
 
     async def _read_stream(
         self, requests: AsyncIterator[pb.SubmitStreamRequest], outcomes: Outcomes, caller: Caller
@@ -183,16 +158,7 @@ class LedgerService:
     def simulate(self, request: pb.SimulateRequest, caller: Caller) -> pb.SimulateResponse:
         """Returns what a transaction would do. It is a read, with the turns and limits of one."""
         with self.chain.snapshot() as state:
-            visibility = visibility_of(caller, state)
-            try:
-                response = simulate(request, visibility, self.chain_id)
-            except LedgerError as error:
-                raise before_protocol_3.known_error(error, caller.protocol) from None
-        if caller.lacks_protocol_3:
-            before_protocol_3.use_known_simulation(response, caller.protocol)
-        for twin in (*response.before, *response.after) if caller.is_outdated else ():
-            older_clients.check_twin(twin)
-        return response
+            return simulate(request, visibility_of(caller, state), self.chain_id)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def get_transaction(
@@ -206,17 +172,12 @@ class LedgerService:
         status = settled(self.chain, [stored])[0] if isinstance(stored, Location) else stored
         if caller.record.role not in READ_ALL and not self._signed(transaction_id, caller):
             status = None  # its receipt names twins that the caller may not be allowed to see
-        message = self._status(caller, transaction_id, status)
-        if caller.lacks_protocol_3:
-            before_protocol_3.check_events(message.receipt.events, caller.knows_custody)
-        if caller.is_outdated:
-            older_clients.check_events(message.receipt.events)
-        return pb.GetTransactionResponse(status=message)
+        return pb.GetTransactionResponse(status=self._status(caller, transaction_id, status))
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
-    def get_block(self, request: pb.GetBlockRequest, caller: Caller) -> pb.GetBlockResponse:
+    def get_block(self, request: pb.GetBlockRequest, _: Caller) -> pb.GetBlockResponse:
         """Returns one block."""
-        return pb.GetBlockResponse(block=self._block(request.height, caller))
+        return pb.GetBlockResponse(block=self._block(request.height))
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     async def stream_blocks(
@@ -227,7 +188,7 @@ class LedgerService:
         last = optional(request, "to_height")
         while last is None or height <= last:
             await self.notifier.reached(height)
-            yield await self.readers.run(caller.sender, self._streamed, height, caller)
+            yield await self.readers.run(caller.sender, self._streamed, height)
             height += 1
 
     @rpc(Audience.IDENTITIES, FIELDS)
@@ -321,18 +282,13 @@ class LedgerService:
         authors = self.submission.authors(transaction_id)
         return any(names.member_of(author) == caller.record.member for author in authors)
 
-    def _streamed(self, height: int, caller: Caller) -> bytes:
-        return serialized(pb.StreamBlocksResponse(block=self._block(height, caller)))
+    def _streamed(self, height: int) -> bytes:
+        return serialized(pb.StreamBlocksResponse(block=self._block(height)))
 
-    def _block(self, height: int, caller: Caller) -> block_pb2.Block:
+    def _block(self, height: int) -> block_pb2.Block:
         if height > self.notifier.height:
             raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {self.notifier.height}")
-        message = block_message(self.chain.block(height))
-        if caller.lacks_protocol_3:
-            before_protocol_3.check_outcomes(message.transactions, message.receipts)
-        if caller.is_outdated:
-            older_clients.check_transactions(message.transactions)
-        return message
+        return block_message(self.chain.block(height))
 
     def _render(self, caller: Caller, results: list[Result]) -> pb.SubmitStreamResponse:
         """Returns the response with these results. A shared error is rendered once."""
@@ -342,15 +298,12 @@ class LedgerService:
         for sequence, transaction_id, outcome in results:
             if isinstance(outcome, LedgerError):
                 if outcome not in errors:
-                    known = before_protocol_3.known_error(outcome, caller.protocol)
-                    errors[outcome] = error_message(known)
+                    errors[outcome] = error_message(outcome)
                 add(sequence=sequence, error=errors[outcome])
             else:
                 result = add()
                 result.sequence = sequence
                 render_status(result.status, transaction_id, outcome, certified_height, reader)
-                if isinstance(outcome, Settled) and outcome.refusal:
-                    before_protocol_3.use_known_code(result.status.receipt, caller.protocol)
         return response
 
     def _status(
@@ -358,7 +311,6 @@ class LedgerService:
     ) -> pb.TransactionStatus:
         message, certified_height = pb.TransactionStatus(), self.notifier.certified_height
         render_status(message, transaction_id, status, certified_height, caller.record)
-        before_protocol_3.use_known_code(message.receipt, caller.protocol)
         return message
 
 

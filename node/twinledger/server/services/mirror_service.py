@@ -24,7 +24,6 @@ from twinledger.server.calls.readers import ReaderThreads, serialized
 from twinledger.server.certifying.heads import Heads
 from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.server.ordering.submission import Outcome
-from twinledger.server.services import before_protocol_3, older_clients
 from twinledger.server.snapshots.archive import Archive
 from twinledger.server.storage.chain.changed_records import read_part
 from twinledger.server.storage.chain.reader import ChainReader
@@ -79,9 +78,8 @@ class MirrorService:
         position = _Position(request.from_height)
         while True:
             newest = min(self.notifier.certified_height, self.notifier.height)
-            _require_protocol(caller)
             message, position = await self.readers.run(
-                caller.sender, self._next_blocks, position, newest, self.heads.certificate, caller
+                caller.sender, self._next_blocks, position, newest, self.heads.certificate
             )
             yield message
             if position.height > newest:
@@ -90,14 +88,12 @@ class MirrorService:
             await self.notifier.certified(position.height, hurry=False)
 
     def _next_blocks(
-        self, position: _Position, newest: int, certificate: Certificate | None, caller: Caller
+        self, position: _Position, newest: int, certificate: Certificate | None
     ) -> tuple[bytes, _Position]:
         """Returns the message that begins at a position, and the position after it."""
         message = pb.StreamCertifiedBlocksResponse(certified_height=max(newest, 0))
         with self.chain.snapshot() as chain:
             position = _add_blocks(message, chain, position, newest)
-            if caller.lacks_protocol_3:
-                before_protocol_3.check_mirror(chain, message.parts)
         if certificate is not None and position == _Position(certificate.checkpoint.size):
             message.checkpoint = _signed_checkpoint(certificate, self.log_key)
         return serialized(message), position
@@ -129,11 +125,6 @@ class MirrorService:
         try:
             async with asyncio.timeout(STATE_STREAM_S):
                 with share, self._state_streams, self.chain.snapshot() as state:
-                    _require_protocol(caller)
-                    if caller.lacks_protocol_3:
-                        await self.readers.run(
-                            caller.sender, before_protocol_3.check_snapshot, state
-                        )
                     state.release_past()
                     await self._certified(state.applied_height or 0)
                     after: bytes | None = b""
@@ -165,12 +156,6 @@ class MirrorService:
             raise LedgerError(Code.BAD_REQUEST, f"this node has another block {request.height}")
         awaited = self.archive.confirm(caller.record.identity, request.height)
         return pb.ConfirmArchivedResponse(awaited=awaited)
-
-
-def _require_protocol(caller: Caller) -> None:
-    """Refuses an outdated mirror everything: it derives its answers from all blocks and records."""
-    if caller.is_outdated:
-        raise older_clients.refusal("a mirror follows the whole ledger")
 
 
 def _add_blocks(

@@ -26,7 +26,6 @@ from twinledger.server.ordering.submission import (
     Settled,
     Submission,
     SubmissionStatus,
-    Veto,
     Waiting,
 )
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -53,10 +52,7 @@ MESSAGE_PARTS: Final = 600
 class Outcomes:
     """Collects the outcomes of one call's transactions; forgets them when the call ends."""
 
-    def __init__(
-        self, submission: Submission, settle: Settle, caller: Account, veto: Veto | None = None
-    ) -> None:
-        self._veto = veto
+    def __init__(self, submission: Submission, settle: Settle, caller: Account) -> None:
         self._submission = submission
         self._notifier = submission.notifier
         self._settle = settle
@@ -138,7 +134,7 @@ class Outcomes:
     async def _admit_piece(self, count: int) -> None:
         piece = [self._offered.popleft() for _ in range(count)]
         sequences, raws, stages, parts = zip(*piece, strict=True)
-        statuses = await self._submission.submit(raws, self._caller, parts, self._veto)
+        statuses = await self._submission.submit(raws, self._caller, parts)
         for sequence, wait_for, (transaction_id, status) in zip(
             sequences, stages, statuses, strict=True
         ):

@@ -12,14 +12,13 @@ from twinledger.core.proofs.building.change_paths import ChangePaths
 from twinledger.core.proofs.building.permitted_claims import PermittedClaims
 from twinledger.core.proofs.building.sources import Location, UpdateLocation
 from twinledger.core.proofs.bundle import MAX_BYTES, encode_claim
-from twinledger.core.proofs.claims import BlockProof, Claim
+from twinledger.core.proofs.claims import BlockProof
 from twinledger.core.proofs.visibility import BlockContent, ProofVisibility
 from twinledger.server.calls.authentication import Caller, visibility_of
 from twinledger.server.calls.readers import read_each
 from twinledger.server.certifying.heads import Heads
 from twinledger.server.segments.reading.pages import series_page
 from twinledger.server.segments.reading.source import ReadableFiles
-from twinledger.server.services import before_protocol_3, older_clients
 from twinledger.server.services.updates import stored_updates
 from twinledger.server.storage.chain.proofs import ChainProofs
 from twinledger.server.storage.chain.reader import ChainReader, StoredBlock
@@ -100,7 +99,7 @@ class Proving:
             permitted = self._permitted(request.under_size, certificate, reader, caller)
             claims = read_each(
                 request.twins[:allowed],
-                lambda each: encode_claim(_claim(permitted, "twin", each, caller)),
+                lambda each: encode_claim(permitted.claim("twin", each)),
             )
         return pb.ProveTwinsResponse(claims=claims + [b""] * (len(request.twins) - allowed))
 
@@ -137,7 +136,7 @@ class Proving:
                 return series_page(permitted, files, request)
             permitted = replace(permitted, source=files)
         kind = request.WhichOneof("claim") or ""
-        claim = _claim(permitted, kind, getattr(request, kind), caller)
+        claim = permitted.claim(kind, getattr(request, kind))
         if files is not None:
             asked = request.series
             files.require_unsealed(asked.height if asked.HasField("height") else None)
@@ -147,17 +146,6 @@ class Proving:
         if len(raw) > MAX_BYTES:
             raise too_large()
         return pb.ProveResponse(claim=raw)
-
-
-def _claim(permitted: PermittedClaims, kind: str, request: object, caller: Caller) -> Claim:
-    """Returns a claim that the caller may have, and understands."""
-    if caller.lacks_protocol_3:
-        claim = before_protocol_3.known_claim(permitted, kind, request, caller.knows_custody)
-    else:
-        claim = permitted.claim(kind, request)
-    if caller.is_outdated:
-        older_clients.check_claim(claim, permitted.builder, caller.now_us())
-    return claim
 
 
 def _content(block: StoredBlock) -> BlockContent:

@@ -30,10 +30,10 @@ from twinledger.core.twins.access_rules import (
 )
 from twinledger.core.twins.fleets import fleet_rules, load_fleet
 from twinledger.core.twins.policy import POLICIES
-from twinledger.core.twins.private.bindings import private_series_key
+from twinledger.core.twins.private.bindings import find_numbered_twin, private_series_key
+from twinledger.core.twins.private.keys import key_range, split_key
 from twinledger.core.twins.reading import load_twin, relationships
 from twinledger.core.twins.records import TwinRecord
-from twinledger.core.twins.rules.records import version_key
 from twinledger.core.twins.series.range_totals import (
     PERIODS_MAX,
     combined,
@@ -50,7 +50,6 @@ from twinledger.server.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.server.ordering.commit_notifier import CommitNotifier
 from twinledger.server.ordering.watchers import WATCHED_MAX, Watcher, Watchers
 from twinledger.server.segments.reading.excerpts import may_concern
-from twinledger.server.services import before_custody, before_protocol_3, older_clients
 from twinledger.server.services.rendering import (
     fleet_rule_message,
     permission_number,
@@ -67,6 +66,7 @@ from twinledger.server.storage.chain.proofs import ChainProofs
 from twinledger.server.storage.chain.reader import ChainReader
 from twinledger.server.storage.chain.store import ChainStore
 from twinledger.v1 import twin_service_pb2 as pb
+from twinledger.v1.private_series_pb2 import CommitSegment
 
 _GROUNDS: Final = {
     Ground.OWNER_ADMIN: pb.GROUND_OWNER_ADMIN,
@@ -128,7 +128,7 @@ class TwinService:
 
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
-            return _read_twin(visibility_of(caller, state), request, caller)
+            return _read_twin(visibility_of(caller, state), request)
 
     @rpc(Audience.PER_CALLER, LISTS)
     async def get_twins(self, request: pb.GetTwinsRequest, caller: Caller) -> bytes:
@@ -141,9 +141,7 @@ class TwinService:
             visibility, height = visibility_of(caller, state), state.applied_height or 0
             answers = read_each(
                 request.requests[:allowed],
-                lambda each: (
-                    _read_twin(visibility, each, caller) if each.min_height <= height else b""
-                ),
+                lambda each: _read_twin(visibility, each) if each.min_height <= height else b"",
             )
         answers += [b""] * (len(request.requests) - allowed)
         responses = map(pb.GetTwinResponse.FromString, answers)
@@ -180,10 +178,6 @@ class TwinService:
             twin = visibility.load(names.twin_id(request.twin_id))
             updates = self.updates.history(state, twin.twin_id, request.after_version, size)
             readable = [visibility.update(update) for update in updates]
-            if caller.lacks_protocol_3:
-                readable = [before_protocol_3.known_update(visibility, it) for it in readable]
-            for update in readable if caller.is_outdated else ():
-                older_clients.check_update(update)
             return pb.GetHistoryResponse(
                 updates=readable,
                 current_version=twin.version,
@@ -204,15 +198,11 @@ class TwinService:
             if not visibility.reads_series(visibility.load(twin_id).twin_id, name):
                 detail = f"telemetry/{name} of {twin_id} is hidden from this identity"
                 raise LedgerError(Code.ACCESS_DENIED, detail)
-            if caller.lacks_protocol_3:
-                before_protocol_3.check_series(visibility, twin_id, name)
             is_private = state.get(private_series_key(twin_id, name)) is not None
             if is_private and not request.public_part:
                 raise LedgerError(Code.SERIES_IS_PRIVATE, f"{name} of {twin_id}")
             periods = of_periods(keys, state.get)
             rows = [*map(totals_message, periods if is_list else [combined(periods)])]
-            if caller.is_outdated:
-                older_clients.check_totals(twin_id, rows)
             height = state.applied_height or 0
         return serialized(pb.GetTotalsResponse(totals=rows, height=height, is_private=is_private))
 
@@ -229,7 +219,7 @@ class TwinService:
         clock, sent_s, sent_height = asyncio.get_running_loop().time, -inf, -1
         position = self._start(request)
         with self.watchers.watching(
-            request.twin_ids, request.prefix, segments=request.segments or caller.lacks_protocol_3
+            request.twin_ids, request.prefix, segments=request.segments
         ) as watcher:
             while True:
                 newest = self.notifier.height
@@ -275,34 +265,24 @@ class TwinService:
         """Returns the updates as far as the caller may read them under the current rules."""
         parts = list[bytes]()
         with self.chain.snapshot() as state:
-            visibility, is_outdated = visibility_of(caller, state), caller.is_outdated
-            lacks_protocol_3 = caller.lacks_protocol_3
+            visibility = visibility_of(caller, state)
             for update, raw in updates:
-                if not update.twin_id:
-                    parts.append(_notice(visibility, watcher, caller, Sendable(update, raw)))
-                    continue
-                if not (visibility.whole or visibility.knows(TwinId(update.twin_id))):
-                    continue
-                readable = visibility.update(update)
-                is_readable = readable is update or readable.HasField("operation")
-                if lacks_protocol_3:
-                    readable = before_protocol_3.known_update(visibility, readable)
-                if is_outdated:
-                    older_clients.check_update(readable)
-                if readable is update:
-                    parts.append(raw)
-                elif is_readable:
-                    parts.append(Sendable.of(readable).raw)
+                if not update.twin_id:  # the notice of a segment
+                    if _concerns_watch(visibility, watcher, update.operation.commit_segment):
+                        parts.append(raw)
+                elif visibility.whole or visibility.knows(TwinId(update.twin_id)):
+                    readable = visibility.update(update)
+                    if readable is update:
+                        parts.append(raw)
+                    elif readable.HasField("operation"):
+                        parts.append(Sendable.of(readable).raw)
         return b"".join(parts)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
         """Returns a twin's policy."""
         with self.chain.snapshot() as state:
-            policy = _policy(_for_access(caller, state, request.twin_id), request)
-        if caller.lacks_protocol_3 and not caller.knows_custody:
-            before_custody.hide_rules(policy)
-        return policy
+            return _policy(visibility_of(caller, state), request)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def explain_access(
@@ -310,22 +290,13 @@ class TwinService:
     ) -> pb.ExplainAccessResponse:
         """Returns which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
-            visibility = _for_access(caller, state, request.twin_id)
-            explanation = _explain(visibility, request, caller.protocol)
-            if caller.lacks_protocol_3 and not caller.knows_custody:
-                before_custody.name_custodian(explanation, visibility, request.twin_id)
-            return explanation
+            return _explain(visibility_of(caller, state), request)
 
-    @rpc(Audience.PER_CALLER, FIELDS)
-    def get_fleet_rules(
-        self, request: pb.GetFleetRulesRequest, caller: Caller
-    ) -> pb.GetFleetRulesResponse:
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def get_fleet_rules(self, request: pb.GetFleetRulesRequest) -> pb.GetFleetRulesResponse:
         """Returns a member's fleet rules."""
         with self.chain.snapshot() as state:
-            fleet = _fleet(state, request)
-        if caller.lacks_protocol_3 and not caller.knows_custody:
-            before_custody.check_fleet(fleet, request.member)
-        return fleet
+            return _fleet(state, request)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     async def get_twin_rules(self, request: pb.GetTwinRulesRequest, caller: Caller) -> bytes:
@@ -343,8 +314,6 @@ class TwinService:
                 return serialized(rules_for_writer(visibility, twin_id, height))
             twin, reads_all = visibility.load(twin_id), visibility.reads_all_of(twin_id)
             rules = twin_rules(state, twin, request.moves, with_progress=reads_all)
-            for rule in rules if caller.lacks_protocol_3 else ():
-                before_protocol_3.check_rule_record(version_key(rule.version), rule.record)
             return serialized(pb.GetTwinRulesResponse(rules=rules, height=height))
 
     def _start(self, request: pb.WatchRequest) -> _Position:
@@ -377,31 +346,27 @@ def _cursor_after(height: int) -> pb.Cursor:
     return pb.Cursor(height=height, index=WHOLE_BLOCK)
 
 
-def _for_access(caller: Caller, state: ChainReader, twin_id: str) -> Visibility[ChainReader]:
-    """Returns the caller's visibility, unless it would misread the access to this twin."""
-    visibility = visibility_of(caller, state)
-    if caller.is_outdated:
-        twin = visibility.load(names.twin_id(twin_id))
-        rules, sign_offs, _ = visibility.policy(twin)
-        older_clients.check_access(state, twin, rules, sign_offs)
-    return visibility
+def _concerns_watch(
+    visibility: Visibility[ChainReader], watcher: Watcher, segment: CommitSegment
+) -> bool:
+    """Returns whether a segment could hold samples of a watched twin that the caller may see.
+
+    Clients that read no private samples report each notice as a withheld update. So a watch of a
+    prefix gets none for the segments of other twins.
+    """
+    if not may_concern(visibility, watcher, segment):
+        return False
+    if not watcher.prefix:
+        return True
+    first, last = (split_key(key).twin for key in key_range(segment.root))
+    for number in range(first, last + 1):
+        twin_id = find_numbered_twin(visibility.state, number)
+        if twin_id and watcher.wants(twin_id) and visibility.knows(twin_id):
+            return True
+    return False
 
 
-def _notice(
-    visibility: Visibility[ChainReader], watcher: Watcher, caller: Caller, notice: Sendable
-) -> bytes:
-    """Returns a segment's notice as the caller understands it; empty if it is not for its watch."""
-    if not may_concern(visibility, watcher, notice.update.operation.commit_segment):
-        return b""
-    if not caller.lacks_protocol_3:
-        return notice.raw
-    withheld = before_protocol_3.known_notice(visibility, watcher, notice.update)
-    return Sendable.of(withheld).raw if withheld else b""
-
-
-def _read_twin(
-    visibility: Visibility[ChainReader], request: pb.GetTwinRequest, caller: Caller
-) -> bytes:
+def _read_twin(visibility: Visibility[ChainReader], request: pb.GetTwinRequest) -> bytes:
     """Returns the serialized GetTwinResponse to a request."""
     twin, state = visibility.load(names.twin_id(request.twin_id)), visibility.state
     if request.HasField("height"):
@@ -409,10 +374,6 @@ def _read_twin(
     else:
         message = _visible_twin(visibility, state, twin)
         response = pb.GetTwinResponse(twin=message, height=state.applied_height or 0)
-    if caller.lacks_protocol_3:
-        before_protocol_3.hide_series(response.twin)
-    if caller.is_outdated:
-        older_clients.check_twin(response.twin)
     return serialized(response)
 
 
@@ -539,11 +500,11 @@ def _fleet(state: ChainReader, request: pb.GetFleetRulesRequest) -> pb.GetFleetR
 
 
 def _explain(
-    visibility: Visibility[ChainReader], request: pb.ExplainAccessRequest, protocol: int
+    visibility: Visibility[ChainReader], request: pb.ExplainAccessRequest
 ) -> pb.ExplainAccessResponse:
     """Returns what an identity may do at a path, and the rule that decides each.
 
-    It names only the permissions of the version in force, and of the caller's `protocol`.
+    It names only the permissions of the version in force.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND or ACCESS_DENIED.
@@ -553,7 +514,7 @@ def _explain(
     access = visibility.access(twin)
     subject = _subject(visibility, access, request.identity)
     height = visibility.state.applied_height or 0
-    known = permissions_under(min(protocol, load_protocol(visibility.state).at(height + 1)))
+    known = permissions_under(load_protocol(visibility.state).at(height + 1))
     decisions = [_decision(access, subject, each, path, known) for each in known]
     return pb.ExplainAccessResponse(decisions=decisions, height=height)
 
@@ -573,7 +534,7 @@ def _subject(visibility: Visibility[ChainReader], access: Access, identity: str)
 def _decision(
     access: Access, subject: IdentityRecord, permission: Permission, path: str, known: Permission
 ) -> pb.AccessDecision:
-    """Renders a decision. Its rules name only the permissions that the caller knows."""
+    """Renders a decision. Its rules name only the `known` permissions."""
     decision = access.decide(subject, permission, path)
     sign_offs = access.sign_offs(permission, path)
     message = pb.AccessDecision(

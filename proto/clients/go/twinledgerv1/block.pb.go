@@ -303,7 +303,7 @@ type Receipt struct {
 	// the transaction's first author and to those who may read everything.
 	Detail string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
 	// What that detail says, for a program: see docs/errors, "Fields". Unproven, and empty whenever the
-	// detail is. Nodes of release 1.1.0 and earlier send none.
+	// detail is.
 	Fields        map[string]string `protobuf:"bytes,10,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

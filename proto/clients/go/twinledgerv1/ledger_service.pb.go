@@ -292,7 +292,7 @@ type Error struct {
 	// How long to wait before trying again, microseconds; 0 when waiting does not help.
 	RetryAfterUs int64 `protobuf:"varint,4,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
 	// What the message says, for a program: see docs/errors, "Fields". In a gRPC error, each is an entry
-	// of ErrorInfo.metadata, with "field_" before its name. Nodes of release 1.1.0 and earlier send none.
+	// of ErrorInfo.metadata, with "field_" before its name.
 	Fields        map[string]string `protobuf:"bytes,5,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

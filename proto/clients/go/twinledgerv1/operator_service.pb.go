@@ -104,7 +104,6 @@ type PeerStatus struct {
 	// How many microseconds a message takes to it and back; absent while that is not known.
 	RoundTripUs *uint64 `protobuf:"varint,6,opt,name=round_trip_us,json=roundTripUs,proto3,oneof" json:"round_trip_us,omitempty"`
 	// True while its messages reach this node, which is the other direction than that of `connected`.
-	// Absent in release 1.0.0.
 	ReachesNode   *bool `protobuf:"varint,7,opt,name=reaches_node,json=reachesNode,proto3,oneof" json:"reaches_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -591,22 +590,21 @@ type GetStatusResponse struct {
 	// How far this machine's clock is ahead of the agreed time, which is the median of the clocks of
 	// the connected nodes; microseconds.
 	ClockAheadUs int64 `protobuf:"varint,26,opt,name=clock_ahead_us,json=clockAheadUs,proto3" json:"clock_ahead_us,omitempty"`
-	// Whether clients should be sent to it, as its health service says; absent in release 1.0.0.
+	// Whether clients should be sent to it, as its health service says.
 	Ready *bool `protobuf:"varint,27,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
 	// When it last sent a whole backup of its chain; microseconds since 1970, 0 if it never did.
-	// Absent in release 1.0.0.
 	BackedUpAtUs *int64 `protobuf:"varint,28,opt,name=backed_up_at_us,json=backedUpAtUs,proto3,oneof" json:"backed_up_at_us,omitempty"`
 	// When the next open proposal expires; microseconds since 1970. Absent if none is open.
 	ProposalExpiresAtUs *int64 `protobuf:"varint,29,opt,name=proposal_expires_at_us,json=proposalExpiresAtUs,proto3,oneof" json:"proposal_expires_at_us,omitempty"`
-	// The protocol versions that it executes, ascending. Empty in release 1.0.0, which executes 1.
+	// The protocol versions that it executes, ascending.
 	ProtocolVersions []uint32 `protobuf:"varint,30,rep,packed,name=protocol_versions,json=protocolVersions,proto3" json:"protocol_versions,omitempty"`
-	// The protocol version of the next block; absent in release 1.0.0.
+	// The protocol version of the next block.
 	Protocol *uint32 `protobuf:"varint,31,opt,name=protocol,proto3,oneof" json:"protocol,omitempty"`
 	// A newer version that is agreed on, but has not begun; absent if there is none.
 	PendingProtocol *uint32 `protobuf:"varint,32,opt,name=pending_protocol,json=pendingProtocol,proto3,oneof" json:"pending_protocol,omitempty"`
 	// The first block of that version.
 	PendingProtocolHeight *uint64 `protobuf:"varint,33,opt,name=pending_protocol_height,json=pendingProtocolHeight,proto3,oneof" json:"pending_protocol_height,omitempty"`
-	// How fast its data grows. Absent in releases 1.0.0 and 1.1.0.
+	// How fast its data grows.
 	Growth *Growth `protobuf:"bytes,34,opt,name=growth,proto3" json:"growth,omitempty"`
 	// The private series that it holds; absent if there are none.
 	PrivateSeries *HeldSeries `protobuf:"bytes,35,opt,name=private_series,json=privateSeries,proto3" json:"private_series,omitempty"`

@@ -1401,9 +1401,8 @@ type ListTwinsRequest struct {
 	AfterId string `protobuf:"bytes,6,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
 	// Only twins with a sign-off, visible to the caller, that has one of these as a party: an
 	// identity (member/name), or a member with all its roles and identities. At most 100. Empty: all.
-	// Nodes up to release 1.1.0 ignore it.
 	SignOffParties []string `protobuf:"bytes,7,rep,name=sign_off_parties,json=signOffParties,proto3" json:"sign_off_parties,omitempty"`
-	// Only the twins with these ids. At most 100. Empty: all. Nodes up to release 1.1.0 ignore it.
+	// Only the twins with these ids. At most 100. Empty: all.
 	TwinIds       []string `protobuf:"bytes,8,rep,name=twin_ids,json=twinIds,proto3" json:"twin_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1760,7 +1759,7 @@ type GetTotalsRequest struct {
 	// Wait until this node has executed this height, within the call's deadline. 0: answer at once.
 	MinHeight uint64 `protobuf:"varint,6,opt,name=min_height,json=minHeight,proto3" json:"min_height,omitempty"`
 	// Answer for each of these months, days or hours of the range instead, at most 1,000. They are
-	// named like 2026-12, 2026-12-24 and 2026-12-24T18. Nodes of release 1.1.0 and earlier ignore it.
+	// named like 2026-12, 2026-12-24 and 2026-12-24T18.
 	Periods []string `protobuf:"bytes,7,rep,name=periods,proto3" json:"periods,omitempty"`
 	// Of a private series, count the samples from before it was private. Without this it is refused
 	// with SERIES_IS_PRIVATE. LedgerService.Prove has its other samples.

@@ -46,7 +46,6 @@ type TwinServiceClient interface {
 	GetTwin(ctx context.Context, in *GetTwinRequest, opts ...grpc.CallOption) (*GetTwinResponse, error)
 	// Answers GetTwin requests one after the other, which costs less than a call for each. Each is
 	// checked and counted like a call with the stream's token, and the first error ends the stream.
-	// Nodes of release 1.1.0 and earlier lack it.
 	GetTwinStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[GetTwinRequest, GetTwinResponse], error)
 	// Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
 	// that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.
@@ -223,7 +222,6 @@ type TwinServiceServer interface {
 	GetTwin(context.Context, *GetTwinRequest) (*GetTwinResponse, error)
 	// Answers GetTwin requests one after the other, which costs less than a call for each. Each is
 	// checked and counted like a call with the stream's token, and the first error ends the stream.
-	// Nodes of release 1.1.0 and earlier lack it.
 	GetTwinStream(grpc.BidiStreamingServer[GetTwinRequest, GetTwinResponse]) error
 	// Answers several GetTwin requests at once. Each counts against the caller's rate limit. A request
 	// that is refused, has to wait, or does not fit into the call gets no answer: send it to GetTwin.

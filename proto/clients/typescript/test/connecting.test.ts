@@ -4,7 +4,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import { Nodes } from "../src/client/nodes.js";
 import { connect, identityOf } from "../src/index.js";
-import type { Member } from "../src/verify/result.js";
+import type { Member } from "../src/verify/ledger-types.js";
 
 test("a connection that a node never answers is closed with the client", {
   timeout: 60_000,

@@ -135,6 +135,26 @@ test("every name is an own name", async () => {
   assert.deepEqual(names, ["Wärme", "Start pump", "feeds into"]);
 });
 
+test("the last public sample of a private series never passes for the latest", async () => {
+  const series = ["battery", "pulse"].map((name) => ({ name, value, origin }));
+  const twin = await scripted({ series, privateSeries: [{ name: "pulse" }] }).twins.get("pump-7");
+  assert.deepEqual([twin.partial, twin.series.map(({ name }) => name)], [true, ["battery"]]);
+});
+
+test("private samples never pass for none", async () => {
+  const binding = update(1, 5, 0, { kind: { case: "bindSeries", value: {} } });
+  const segment = update(0, 5, 1, { kind: { case: "commitSegment", value: {} } });
+  const { twins } = scripted({}, [binding, { ...segment, twinId: "" }]);
+  const seen: [string, boolean][] = [];
+  for await (const { twinId, withheld } of await twins.watch({ ids: ["pump-7"], after: "4:0" })) {
+    if (seen.push([twinId, withheld]) === 2) break;
+  }
+  assert.deepEqual(seen, [
+    ["pump-7", true],
+    ["", true],
+  ]);
+});
+
 test("an erased path is listed as private until its owner publishes it", async () => {
   const contents = [{ path: "reported/price", holders: [{ member: "a" }] }]; // erased: no readers
   const properties = [{ path: "price", value, origin }];

@@ -205,11 +205,10 @@ test("many transactions stay within the window, and an error follows their resul
   assert.deepEqual(positions.sort(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
 });
 
-test("only a node without fields has its sentence read", () => {
-  const message = "price; it was kept out of the blocks (operation 2, counted from 0)";
-  const read = (fields = {}) => fromMessage({ code: "PROPERTY_IS_PRIVATE", message, fields }, 0);
-  assert.deepEqual(read().fields, { kept_out: "2" });
-  assert.deepEqual(read({ twin: "pump-7", "No name": "x" }).fields, { twin: "pump-7" });
+test("only well-formed fields of a node are kept", () => {
+  const fields = { twin: "pump-7", "No name": "x" };
+  const error = fromMessage({ code: "PROPERTY_IS_PRIVATE", message: "price", fields }, 0);
+  assert.deepEqual(error.fields, { twin: "pump-7" });
 });
 
 /** The twin `fan` has the model Fan;1. Its mode `eco` is 1 there, and 2 in Fan;2. */

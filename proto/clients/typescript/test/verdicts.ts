@@ -7,9 +7,9 @@ import { createInterface } from "node:readline";
 import { fromBinary } from "@bufbuild/protobuf";
 import { OperationSchema } from "../src/v1/operation_pb.js";
 import { describe, describeFailure, LedgerError, verifyFile } from "../src/verify/index.js";
+import { describeOperation } from "../src/wording/catalogue.js";
 import { floatText, rounded } from "../src/wording/formats.js";
 import { jsonText, operationJson } from "../src/wording/json.js";
-import { describeOperation } from "../src/wording/operations.js";
 
 type Question = Record<string, Uint8Array | undefined>;
 

@@ -215,8 +215,6 @@ async def test_other_members_cannot_take_both_turns_at_the_state(chain: Chain) -
     foreign: Any = SimpleNamespace(
         sender=AUDITOR.sender,
         record=SimpleNamespace(member="maker"),
-        is_outdated=False,
-        lacks_protocol_3=False,
     )
     async with aclosing(state_of(node, foreign)) as first:
         await anext(first)

@@ -31,9 +31,7 @@ SHARE = 25
 
 def caller(identity: str = ADMIN.identity, party: object = ("utility", True)) -> Any:
     sender = CallSender(identity, party, lambda: None)
-    return SimpleNamespace(
-        sender=sender, record=None, take=lambda count: count, lacks_protocol_3=False, protocol=3
-    )
+    return SimpleNamespace(sender=sender, record=None, take=lambda count: count)
 
 
 class Node:

@@ -128,3 +128,17 @@ def refuse_unknown_protocol(
     if (version := protocol.at(height)) not in knows:
         raise LedgerError(Code.PROTOCOL_UNKNOWN, f"version {version} from height {height} on")
     return protocol
+
+
+def refuse_outdated_client(announced_version: int) -> None:
+    """Raises PROTOCOL_UNKNOWN for a client that would misread the answers of this program.
+
+    Clients and mirrors of release 1.2.0 announce version 3, and must be served during a rolling
+    upgrade. Every released client knows the code, and so takes the refusal for a final one.
+    """
+    if announced_version < NEWEST_VERSION:
+        raise LedgerError(
+            Code.PROTOCOL_UNKNOWN,
+            f"this client knows protocol {announced_version}, and the node serves only clients that"
+            f" know protocol {NEWEST_VERSION}. The node is fine: upgrade this client",
+        )

@@ -1,10 +1,10 @@
 """The fields of errors, and the only code that reads the wording of a ledger's refusal.
 
-A block stores a refusal as a code and a sentence, and nodes up to release 1.1.0 send nothing more.
-So fields are derived from the sentence. A node derives them from the very text that it gives a
-reader, which is why they cannot disclose more than that text does.
+A block stores a refusal as a code and a sentence, so fields are derived from the sentence. A node
+derives them from the very text that it gives a reader, which is why they cannot disclose more than
+that text does.
 
-Released clients match these sentences themselves. Never reword one.
+Stored blocks hold these sentences. Never reword one.
 """
 
 import re

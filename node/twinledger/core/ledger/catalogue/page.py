@@ -26,7 +26,7 @@ may be absent, since they say only what the reader's detail says. No hash or pro
 
 | interface | where they are |
 |---|---|
-| Python | `error.fields` and `receipt.fields`, also with nodes of release 1.1.0, which send none |
+| Python | `error.fields` and `receipt.fields` |
 | REST, `--json` | the error's object `fields`, which is left out if it is empty |
 | gRPC | `Error.fields`, `Receipt.fields`, and `field_NAME` in `ErrorInfo.metadata` |
 

@@ -7,7 +7,7 @@ PRIVATE_SERIES: dict[Code, Entry] = {
     Code.SERIES_IS_PRIVATE: Entry(
         "The series is private",
         "Only its readers see its samples, and it takes no public ones. To read it, ask its owner."
-        " To write it, use the command line, the Python SDK or REST of a release after 1.1.0.",
+        " To write it, use the command line, the Python SDK or REST.",
         STATE,
     ),
     Code.SERIES_NOT_BOUND: Entry(

@@ -78,10 +78,7 @@ export function asKeptOut(error: unknown, transaction: SignedTransaction, node: 
   return new kind(error.code, error.detail, keptOutReceipt(transaction), error.fields);
 }
 
-/**
- * Returns the refusal of the first value that an untrusted node must not see. A private series has
- * the code of a private property, as nodes send it to this client.
- */
+/** Returns the refusal of the first value that an untrusted node must not see. */
 function firstRefusal(
   transaction: SignedTransaction,
   values: PlainValues,
@@ -104,7 +101,7 @@ function firstRefusal(
         if (values.isDeclared) break;
         return refuse(path, "PROPERTY_IS_PRIVATE", "has a name that is or was private");
       default:
-        return refuse(path, "PROPERTY_IS_PRIVATE", "is a private series");
+        return refuse(path, "SERIES_IS_PRIVATE", "is a private series");
     }
   }
   const [first] = values.paths;

@@ -16,7 +16,8 @@
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { status as Status, type StatusObject } from "@grpc/grpc-js";
 import { CATALOGUE, type Code } from "../core/codes.js";
-import { type ErrorFields, LedgerError } from "../core/errors.js";
+import { type ErrorFields, LedgerError, unproven } from "../core/errors.js";
+import { fromNode } from "../core/untrusted.js";
 import type { Receipt as ReceiptMessage } from "../v1/block_pb.js";
 import type { Receipt } from "./records.js";
 
@@ -47,8 +48,6 @@ const CONNECTION_STATUSES = [
 ];
 /** If grpc-js changes these words, such a node counts as one that may have got the request. */
 const NEVER_SENT = /^No connection established/;
-const KEPT_OUT = /it was kept out of the blocks \(operation (\d{1,9}), counted from 0\)$/;
-const TEXT_LENGTH_MAX = 2000;
 /** The longest delay that an honest node asks for. */
 const RETRY_AFTER_US_MAX = 5_000_000;
 
@@ -120,24 +119,11 @@ export function hasCode(error: unknown, ...codes: Code[]): boolean {
   return error instanceof LedgerError && codes.includes(error.code);
 }
 
-export function unproven(detail: string): LedgerError {
-  return new LedgerError("ANSWER_UNPROVEN", detail);
-}
-
 /** Converts whatever handling an answer threw: another node's answer may still be valid. */
 export function fromAnswer(error: unknown, address: string): LedgerError {
   if (error instanceof LedgerError) return error;
   const detail = `${address}: it cannot be read (${fromNode(String(error))})`;
   return Object.assign(unproven(detail), { cause: error });
-}
-
-/** Returns a node's words on one line, which cannot control a terminal. */
-export function fromNode(text: string): string {
-  return text
-    .slice(0, TEXT_LENGTH_MAX)
-    .replace(/[\s\p{C}]+/gu, " ")
-    .replaceAll("`", "'")
-    .trim();
 }
 
 /** Returns the code and the detail of a node's error. A newer node may have other codes. */
@@ -150,14 +136,9 @@ export function reasonOf(code: string, message: string): [Code, string] {
   return [code as Code, fromNode(detail.replace(/^: |\.$/g, ""))];
 }
 
-/** Bounds a node's fields. One of release 1.1.0 sends none, so its sentence is read instead. */
-function fieldsOf(sent: ErrorFields, code: Code, detail: string): ErrorFields {
-  const [name, words] = CATALOGUE[code].specialCase ?? [];
-  const read = {
-    kept_out: KEPT_OUT.exec(detail)?.[1],
-    case: words && detail.includes(words) && name,
-  };
-  const entries = Object.entries(Object.keys(sent).length ? sent : read).flatMap(([key, text]) =>
+/** Bounds the number and the size of a node's fields. */
+function fieldsOf(sent: ErrorFields): ErrorFields {
+  const entries = Object.entries(sent).flatMap(([key, text]) =>
     text && text.length <= 512 && /^[a-z][a-z0-9_]{0,31}$/.test(key) ? [[key, fromNode(text)]] : [],
   );
   return Object.fromEntries(entries.slice(0, 16));
@@ -171,7 +152,7 @@ export function fromMessage(
   const reason = reasonOf(error.code, error.message);
   if (NO_ANSWER.has(reason[0]) || reason[0] === "INTERNAL") return new LedgerError(...reason);
   const delayUs = Math.min(Math.max(0, retryAfterUs), RETRY_AFTER_US_MAX);
-  return new NotAccepted(...reason, delayUs, fieldsOf(error.fields, ...reason));
+  return new NotAccepted(...reason, delayUs, fieldsOf(error.fields));
 }
 
 export function rejectionOf(reported: ReceiptMessage, receipt: Receipt): Rejected {
@@ -179,7 +160,7 @@ export function rejectionOf(reported: ReceiptMessage, receipt: Receipt): Rejecte
   const where = detail || `block ${receipt.height}, transaction ${receipt.index}`;
   const which = failedOperation ? ` (operation ${failedOperation}, counted from 0)` : "";
   const reason = reasonOf(code, where + which);
-  return new Rejected(...reason, receipt, fieldsOf(fields, ...reason));
+  return new Rejected(...reason, receipt, fieldsOf(fields));
 }
 
 /** Converts the status of a failed call. A node that is connected cannot claim that it was not. */

@@ -14,7 +14,7 @@ import * as grpc from "@grpc/grpc-js";
 import { fail, LedgerError } from "../core/errors.js";
 import { inDomain } from "../core/hashes.js";
 import { ReadTokenBodySchema, ReadTokenSchema } from "../v1/read_token_pb.js";
-import type { Member } from "../verify/result.js";
+import type { Member } from "../verify/ledger-types.js";
 import {
   type Identity,
   type Profile,
@@ -41,8 +41,8 @@ const TOKEN_LIFETIME_US = 60_000_000n;
 const TOKEN_REUSE_MS = 20_000;
 /** How long a node that has failed is not preferred to others, although it is trusted. */
 export const SPARED_MS = 15_000;
-/** Not 3: a node would then send private series, which this client would misread. */
-const PROTOCOL = "2";
+/** The newest protocol that this client knows. Every call announces it. */
+const PROTOCOL = "3";
 
 const CHANNEL_OPTIONS: grpc.ChannelOptions = {
   // A node that lost power sends no FIN: only a ping reveals that a stream is dead.
@@ -236,7 +236,6 @@ export class RemoteNode {
     const metadata = new grpc.Metadata();
     metadata.set("twinledger-read-token-bin", encode(ReadTokenSchema, { body, signature }));
     metadata.set("twinledger-protocol", PROTOCOL);
-    metadata.set("twinledger-knows", "custody");
     return metadata;
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { equal, fromHex, toHex, utf8 } from "../core/bytes.js";
-import { fail } from "../core/errors.js";
+import { fail, unproven } from "../core/errors.js";
 import { escapeKey, escapeTwinId } from "../core/escapes.js";
 import { memberOf } from "../core/names.js";
 import { excerpt } from "../core/untrusted.js";
@@ -12,9 +12,10 @@ import { LedgerService, Stage } from "../v1/ledger_service_pb.js";
 import { TwinService } from "../v1/twin_service_pb.js";
 import { decodeHeader } from "../verify/chain/trust.js";
 import { verify } from "../verify/index.js";
-import type { CheckedClaim, Leaf, Proven } from "../verify/result.js";
+import type { Leaf } from "../verify/ledger-types.js";
+import type { CheckedClaim, Proven } from "../verify/result.js";
 import { fields, int, stored } from "../verify/shapes.js";
-import { hasCode, unproven } from "./failures.js";
+import { hasCode } from "./failures.js";
 import {
   blaming,
   isAtIndex,
@@ -153,11 +154,11 @@ export class Reads {
   }
 
   /** Throws ANSWER_UNPROVEN if the caller may read everything, since a denial is then a lie. */
-  async checkDenial(limit: Limit, advice = ""): Promise<void> {
+  async checkDenial(limit: Limit): Promise<void> {
     const { name } = this.session.nodes.caller.identity;
     const raw = await this.state(`identity/${name}`, limit);
     if (raw && READ_EVERYTHING.includes(stored(raw, fields({ role: int }), "an identity").role)) {
-      throw unproven(`${name} may read everything, but was refused${advice}`);
+      throw unproven(`${name} may read everything, but was refused`);
     }
   }
 

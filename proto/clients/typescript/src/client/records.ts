@@ -5,14 +5,14 @@
 
 import { toHex } from "../core/bytes.js";
 import { type CanonicalValue, Timestamp } from "../core/canonical.js";
-import { fail } from "../core/errors.js";
+import { fail, unproven } from "../core/errors.js";
 import { pathName, relationshipName, twinName } from "../core/escapes.js";
+import { fromNode } from "../core/untrusted.js";
 import { fromWire } from "../core/values.js";
 import type { Receipt as ReceiptMessage } from "../v1/block_pb.js";
 import { type Operation, Section } from "../v1/operation_pb.js";
 import type * as wire from "../v1/twin_service_pb.js";
-import type * as verified from "../verify/result.js";
-import { fromNode, unproven } from "./failures.js";
+import type * as verified from "../verify/ledger-types.js";
 import { fromCanonical, type Value, type ValueInput } from "./values.js";
 
 /** The outcome of a transaction in its block. */
@@ -103,12 +103,13 @@ export interface Twin {
   readonly desired: Record<string, Value>;
   readonly properties: readonly Property[];
   readonly relationships: readonly Relationship[];
+  /** Its public series. This client reads no private ones. */
   readonly series: readonly Series[];
   /** Its newest requests, open or not, ordered by number. */
   readonly commands: readonly Command[];
   /** The paths of its private properties, erased or not, and files, which this client does not read. */
   readonly privatePaths: readonly string[];
-  /** Whether it has parts that this identity may not read. A node could then omit others too. */
+  /** Whether it has private series, or parts that this identity may not read. A node could omit more. */
   readonly partial: boolean;
   /** The height at which it was read. */
   readonly height: number;
@@ -132,7 +133,13 @@ export type Correction = { readonly time: Timestamp; readonly oldValue: Value } 
   | { readonly withdrawn: true }
 );
 
-/** One update of one twin. Check `withheld` first, so that no unknown change passes for none. */
+/**
+ * One update of one twin. Check `withheld` first, so that no unknown change passes for none.
+ *
+ * This client reads no private samples, so an update of a private series is withheld. A watch also
+ * yields a withheld update without a twin or a version for each segment of private samples that may
+ * belong to its twins.
+ */
 export type TwinUpdate = {
   readonly twinId: string;
   /** The twin's version after it. */
@@ -143,7 +150,7 @@ export type TwinUpdate = {
   readonly proven: boolean;
 } & (
   | {
-      /** This identity may not read all of the operation, or only a newer release knows it. */
+      /** It is of a private series, this identity may not read all of it, or it is too new. */
       readonly withheld: true;
     }
   | {
@@ -167,7 +174,7 @@ type Part =
   | Omit<verified.PropertyLeaf, "key" | "fields">
   | Omit<verified.RelationshipLeaf, "key" | "fields">
   | Omit<verified.SeriesLeaf, "key" | "fields">
-  | Pick<verified.PrivateSeriesLeaf, "kind">
+  | Pick<verified.PrivateSeriesLeaf, "kind" | "name">
   | Omit<verified.CommandLeaf, "key" | "fields">
   | (Pick<verified.ContentLeaf, "kind" | "path" | "readers"> & {
       holders: readonly { member: string }[];
@@ -260,8 +267,9 @@ export function twinOf(
     const wasHeld = reader !== owner && holders.some(({ member }) => member === reader);
     return wasHeld || !isPublic(path, properties);
   });
-  // An honest node refuses such a twin itself. Its last public sample would pass for the latest.
-  if (ofKind("private series").length) fail("PROTOCOL_UNKNOWN", `${id} has a private series`);
+  // The summary of a series that turned private ends with the last public sample, not the latest.
+  const privateSeries = new Set(ofKind("private series").map(({ name }) => name));
+  const publicSeries = ofKind("series").filter(({ name }) => !privateSeries.has(name));
   return {
     id,
     name: twinName(id),
@@ -279,12 +287,13 @@ export function twinOf(
       properties: fromCanonical(each.properties) as Record<string, Value>,
       origin: originOf(each.origin),
     })),
-    series: ofKind("series").map(seriesOf),
+    series: publicSeries.map(seriesOf),
     commands: ofKind("command")
       .map((each) => commandOf(id, each))
       .sort((a, b) => a.number - b.number),
     privatePaths: contents.map(({ path }) => path),
     ...read,
+    partial: read.partial || privateSeries.size > 0,
   };
 }
 
@@ -327,6 +336,7 @@ export function twinOfMessage(twin: wire.Twin, height: bigint, reader: string): 
       (it): Part => ({ ...valued(it), kind: "property", section: sectionOf(it.section) }),
     ),
     ...twin.series.map((it): Part => ({ ...valued(it), kind: "series" })),
+    ...twin.privateSeries.map(({ name }): Part => ({ kind: "private series", name })),
     ...twin.commands.map(
       (it): Part => ({ ...valued(it), kind: "command", result: fromWire(it.result) }),
     ),
@@ -347,6 +357,13 @@ export function twinOfMessage(twin: wire.Twin, height: bigint, reader: string): 
   return twinOf({ ...twin, id: twin.twinId }, parts, read, reader);
 }
 
+const OF_PRIVATE_SERIES = new Set(["bindSeries", "unshareSeries", "eraseSeries", "commitSegment"]);
+
+/** Returns whether an update of a watch only says that private samples were committed. */
+export function isSegmentNotice(update: wire.TwinUpdate): boolean {
+  return update.twinId === "" && update.operation?.kind.case === "commitSegment";
+}
+
 /** Converts an update. `cursor` is where to resume after it. */
 export function updateOf(message: wire.TwinUpdate, cursor: Position, proven: boolean): TwinUpdate {
   const { twinId, operation } = message;
@@ -355,8 +372,9 @@ export function updateOf(message: wire.TwinUpdate, cursor: Position, proven: boo
     version: Number(message.version),
     cursor: `${cursor.height}:${cursor.index}`,
   };
-  if (message.withheld || !operation?.kind.case)
+  if (message.withheld || !operation?.kind.case || OF_PRIVATE_SERIES.has(operation.kind.case)) {
     return { ...position, proven: false, withheld: true };
+  }
   const update: TwinUpdate = {
     ...position,
     proven,

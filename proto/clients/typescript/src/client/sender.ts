@@ -1,7 +1,7 @@
 /** Signs transactions, and sends each to node after node until one reports its outcome. */
 
 import { toHex } from "../core/bytes.js";
-import { fail, LedgerError } from "../core/errors.js";
+import { fail, LedgerError, unproven } from "../core/errors.js";
 import { LedgerService, Stage, type TransactionStatus } from "../v1/ledger_service_pb.js";
 import { Attempts } from "./attempts.js";
 import { type Identity, signerTimedOut } from "./credentials.js";
@@ -14,7 +14,6 @@ import {
   RETRYABLE,
   rejectionOf,
   Unconfirmed,
-  unproven,
 } from "./failures.js";
 import { type CallOptions, type Limit, sleep } from "./limit.js";
 import { type RemoteNode, SPARED_MS } from "./nodes.js";

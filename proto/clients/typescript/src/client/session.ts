@@ -3,7 +3,7 @@
 import { setMaxListeners } from "node:events";
 import { fail, LedgerError } from "../core/errors.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
-import type { Consortium } from "../verify/result.js";
+import type { Consortium } from "../verify/ledger-types.js";
 import { type Attempt, Attempts, LATE_MS, warn } from "./attempts.js";
 import { hasCode } from "./failures.js";
 import { type CallOptions, checkOptions, Limit, positive } from "./limit.js";

@@ -7,10 +7,10 @@
  * share a question instead.
  */
 
-import { LedgerError } from "../core/errors.js";
+import { LedgerError, unproven } from "../core/errors.js";
 import { LedgerService, type PathStatus } from "../v1/ledger_service_pb.js";
 import { type Attempt, LATE_MS } from "./attempts.js";
-import { NotTrusted, unproven } from "./failures.js";
+import { NotTrusted } from "./failures.js";
 import { Cancellation, Limit } from "./limit.js";
 import type { Nodes, RemoteNode } from "./nodes.js";
 import type { TwinPath } from "./plain-values.js";

@@ -6,7 +6,7 @@
 
 import { create } from "@bufbuild/protobuf";
 import { toHex } from "../core/bytes.js";
-import { fail, LedgerError } from "../core/errors.js";
+import { fail, LedgerError, unproven } from "../core/errors.js";
 import {
   TwinService,
   TwinUpdateSchema,
@@ -14,9 +14,9 @@ import {
   type WatchResponse,
 } from "../v1/twin_service_pb.js";
 import type { OutcomeProof } from "../verify/bundle.js";
-import type { BlockHeader, Outcome } from "../verify/result.js";
+import type { BlockHeader, Outcome } from "../verify/ledger-types.js";
 import { ATTEMPT_MS, Attempts } from "./attempts.js";
-import { fromAnswer, unproven } from "./failures.js";
+import { fromAnswer } from "./failures.js";
 import { isAtIndex, provesOther, type Question } from "./light-client.js";
 import { Cancellation, Limit, type Signal } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
@@ -24,6 +24,7 @@ import { PAGE_SIZE, type Reads } from "./reads.js";
 import {
   afterBlock,
   comparePositions,
+  isSegmentNotice,
   type Position,
   positionOf,
   type TwinUpdate,
@@ -119,9 +120,11 @@ async function rebuilt(
   proven: Transactions,
   limit: Limit,
 ): Promise<UpdateMessage[]> {
-  const updates = reported.map((each) => provenUpdate(each, proven));
-  const advice = "; if a twin has a private series, use REST or verify: false";
-  if (updates.some((each) => each.withheld)) await reads.checkDenial(limit, advice);
+  // A notice is passed on as withheld and unproven, so it needs no transaction.
+  const updates = reported.map((update) =>
+    isSegmentNotice(update) ? update : provenUpdate(update, proven),
+  );
+  if (updates.some((update) => update.withheld)) await reads.checkDenial(limit);
   return updates;
 }
 
@@ -225,7 +228,12 @@ export class Watch {
   ): AsyncGenerator<TwinUpdate, void> {
     const cancellation = new Cancellation(signal, this.reads.session.nodes.closed);
     const leaveIfSilent = () => setTimeout(() => cancellation.abort(), SILENT_MS);
-    const request = { twinIds: this.twinIds, prefix: this.prefix, after: this.after };
+    const request = {
+      twinIds: this.twinIds,
+      prefix: this.prefix,
+      after: this.after,
+      segments: true,
+    };
     let timer = leaveIfSilent();
     this.#quietSince = performance.now();
     try {
@@ -272,15 +280,14 @@ export class Watch {
       (each, index) =>
         each.height === first.height && each.index >= (positions[index - 1] ?? each).index,
     );
-    // Each segment of a private series is a withheld update without a version.
-    const versions = updates.filter((each) => each.version || !each.withheld);
-    const isRepeated =
-      new Set(versions.map((each) => `${each.twinId} ${each.version}`)).size < versions.length;
+    const ofTwins = updates.filter((update) => !isSegmentNotice(update));
+    const versions = new Set(ofTwins.map((update) => `${update.twinId} ${update.version}`));
+    const isRepeated = versions.size < ofTwins.length;
     if (!isOrdered || isRepeated || comparePositions(first, after) <= 0)
       throw unproven("the updates are not in order");
     const isWatched = ({ twinId }: UpdateMessage) =>
       twinIds.includes(twinId) || (prefix ? twinId.startsWith(prefix) : twinIds.length === 0);
-    if (!updates.every(isWatched))
+    if (!ofTwins.every(isWatched))
       fail("ANSWER_UNPROVEN", "it includes a twin that is not watched");
     let checked = updates;
     if (reads.verifies) {

@@ -29,7 +29,7 @@ export class LedgerError extends Error {
   /** A sentence that advises the reader on the next step. */
   get nextStep(): string {
     const { nextStep, specialCase } = CATALOGUE[this.code];
-    return specialCase && this.fields.case === specialCase[0] ? specialCase[2] : nextStep;
+    return specialCase && this.fields.case === specialCase[0] ? specialCase[1] : nextStep;
   }
 
   /** The code and the message without the advice, for logs and inside other messages. */
@@ -65,4 +65,9 @@ export function errorsAs<T>(code: Code, check: () => T): T {
 /** Runs a check, and returns undefined if it throws a LedgerError. */
 export function attempt<T>(check: () => T): T | undefined {
   return catching(check, () => undefined);
+}
+
+/** Returns the error for an answer that is malformed or contradicts its proof. */
+export function unproven(detail: string): LedgerError {
+  return new LedgerError("ANSWER_UNPROVEN", detail);
 }

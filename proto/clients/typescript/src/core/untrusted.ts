@@ -36,3 +36,14 @@ function byNumber(character: string): string {
   if (digits.length <= 2) return `\\x${digits.padStart(2, "0")}`;
   return digits.length <= 4 ? `\\u${digits.padStart(4, "0")}` : `\\U${digits.padStart(8, "0")}`;
 }
+
+const TEXT_LENGTH_MAX = 2000;
+
+/** Returns a node's words on one line, which cannot control a terminal. */
+export function fromNode(text: string): string {
+  return text
+    .slice(0, TEXT_LENGTH_MAX)
+    .replace(/[\s\p{C}]+/gu, " ")
+    .replaceAll("`", "'")
+    .trim();
+}

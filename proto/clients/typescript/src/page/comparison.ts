@@ -13,7 +13,8 @@
 import { type CanonicalValue, Timestamp } from "../core/canonical.js";
 import { twinName } from "../core/escapes.js";
 import { memberOf } from "../core/names.js";
-import type { CheckedParts, Leaf, TwinRecord } from "../verify/result.js";
+import type { Leaf, TwinRecord } from "../verify/ledger-types.js";
+import type { CheckedParts } from "../verify/result.js";
 import { legibleQuote, shortened } from "../wording/formats.js";
 import { name, value } from "../wording/phrases.js";
 

@@ -1,6 +1,7 @@
 /** Derives what a verified claim shows over time, and bounds it for the page. */
 
-import type { CheckedClaim, ProvenTotals } from "../verify/result.js";
+import type { ProvenTotals } from "../verify/ledger-types.js";
+import type { CheckedClaim } from "../verify/result.js";
 import { say } from "../wording/catalogue.js";
 import { plural } from "../wording/phrases.js";
 import { ofCase } from "./case.js";

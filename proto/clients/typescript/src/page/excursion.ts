@@ -2,8 +2,8 @@
 
 import { natural } from "../core/bytes.js";
 import { isNumber } from "../core/canonical.js";
-import type { Sample } from "../verify/claims/totals.js";
 import { type CheckedExcursion, leading } from "../verify/excursions/result.js";
+import type { Sample } from "../verify/ledger-types.js";
 import { say } from "../wording/catalogue.js";
 import { minutes } from "../wording/clauses.js";
 import { name, value } from "../wording/phrases.js";

@@ -1,7 +1,7 @@
 /** Turns verified values and totals into series of a size that a chart can draw. */
 
 import { type CanonicalValue, isNumber } from "../core/canonical.js";
-import type { Totals } from "../verify/result.js";
+import type { Totals } from "../verify/ledger-types.js";
 import { type CheckedSeries, countedTotals } from "../verify/series/result.js";
 import { say } from "../wording/catalogue.js";
 import { grouped } from "../wording/formats.js";

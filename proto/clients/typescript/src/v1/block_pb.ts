@@ -201,7 +201,7 @@ export type Receipt = Message<"twinledger.v1.Receipt"> & {
 
   /**
    * What that detail says, for a program: see docs/errors, "Fields". Unproven, and empty whenever the
-   * detail is. Nodes of release 1.1.0 and earlier send none.
+   * detail is.
    *
    * @generated from field: map<string, string> fields = 10;
    */

@@ -90,7 +90,7 @@ export type Error = Message<"twinledger.v1.Error"> & {
 
   /**
    * What the message says, for a program: see docs/errors, "Fields". In a gRPC error, each is an entry
-   * of ErrorInfo.metadata, with "field_" before its name. Nodes of release 1.1.0 and earlier send none.
+   * of ErrorInfo.metadata, with "field_" before its name.
    *
    * @generated from field: map<string, string> fields = 5;
    */

@@ -64,7 +64,6 @@ export type PeerStatus = Message<"twinledger.v1.PeerStatus"> & {
 
   /**
    * True while its messages reach this node, which is the other direction than that of `connected`.
-   * Absent in release 1.0.0.
    *
    * @generated from field: optional bool reaches_node = 7;
    */
@@ -432,7 +431,7 @@ export type GetStatusResponse = Message<"twinledger.v1.GetStatusResponse"> & {
   clockAheadUs: bigint;
 
   /**
-   * Whether clients should be sent to it, as its health service says; absent in release 1.0.0.
+   * Whether clients should be sent to it, as its health service says.
    *
    * @generated from field: optional bool ready = 27;
    */
@@ -440,7 +439,6 @@ export type GetStatusResponse = Message<"twinledger.v1.GetStatusResponse"> & {
 
   /**
    * When it last sent a whole backup of its chain; microseconds since 1970, 0 if it never did.
-   * Absent in release 1.0.0.
    *
    * @generated from field: optional int64 backed_up_at_us = 28;
    */
@@ -454,14 +452,14 @@ export type GetStatusResponse = Message<"twinledger.v1.GetStatusResponse"> & {
   proposalExpiresAtUs?: bigint | undefined;
 
   /**
-   * The protocol versions that it executes, ascending. Empty in release 1.0.0, which executes 1.
+   * The protocol versions that it executes, ascending.
    *
    * @generated from field: repeated uint32 protocol_versions = 30;
    */
   protocolVersions: number[];
 
   /**
-   * The protocol version of the next block; absent in release 1.0.0.
+   * The protocol version of the next block.
    *
    * @generated from field: optional uint32 protocol = 31;
    */
@@ -482,7 +480,7 @@ export type GetStatusResponse = Message<"twinledger.v1.GetStatusResponse"> & {
   pendingProtocolHeight?: bigint | undefined;
 
   /**
-   * How fast its data grows. Absent in releases 1.0.0 and 1.1.0.
+   * How fast its data grows.
    *
    * @generated from field: twinledger.v1.Growth growth = 34;
    */

@@ -957,14 +957,13 @@ export type ListTwinsRequest = Message<"twinledger.v1.ListTwinsRequest"> & {
   /**
    * Only twins with a sign-off, visible to the caller, that has one of these as a party: an
    * identity (member/name), or a member with all its roles and identities. At most 100. Empty: all.
-   * Nodes up to release 1.1.0 ignore it.
    *
    * @generated from field: repeated string sign_off_parties = 7;
    */
   signOffParties: string[];
 
   /**
-   * Only the twins with these ids. At most 100. Empty: all. Nodes up to release 1.1.0 ignore it.
+   * Only the twins with these ids. At most 100. Empty: all.
    *
    * @generated from field: repeated string twin_ids = 8;
    */
@@ -1163,7 +1162,7 @@ export type GetTotalsRequest = Message<"twinledger.v1.GetTotalsRequest"> & {
 
   /**
    * Answer for each of these months, days or hours of the range instead, at most 1,000. They are
-   * named like 2026-12, 2026-12-24 and 2026-12-24T18. Nodes of release 1.1.0 and earlier ignore it.
+   * named like 2026-12, 2026-12-24 and 2026-12-24T18.
    *
    * @generated from field: repeated string periods = 7;
    */
@@ -2148,7 +2147,6 @@ export const TwinService: GenService<{
   /**
    * Answers GetTwin requests one after the other, which costs less than a call for each. Each is
    * checked and counted like a call with the stream's token, and the first error ends the stream.
-   * Nodes of release 1.1.0 and earlier lack it.
    *
    * @generated from rpc twinledger.v1.TwinService.GetTwinStream
    */

@@ -13,14 +13,8 @@ import { readMessage, writeMessage } from "../core/messages.js";
 import { OperationSchema } from "../v1/operation_pb.js";
 import { keyText, origin } from "./claims/records.js";
 import { effectId } from "./claims/transactions.js";
-import type {
-  ApprovalAnswer,
-  ApprovalRecord,
-  CheckedClaim,
-  Outcome,
-  Proven,
-  VerifiedApproval,
-} from "./result.js";
+import type { ApprovalAnswer, ApprovalRecord, Outcome } from "./ledger-types.js";
+import type { CheckedClaim, Proven, VerifiedApproval } from "./result.js";
 import {
   bool,
   bytes,

@@ -6,21 +6,19 @@
  */
 
 import type { CanonicalValue } from "../core/canonical.js";
-import type { Operation } from "../v1/operation_pb.js";
 import type { Clause } from "./excursions/clause.js";
 import type { CustodyEntry } from "./excursions/result.js";
 import type {
+  Applied,
   BlockHeader,
   Correction,
-  Effect,
   Origin,
   PropertyLeaf,
   ProvenTotals,
   Receipt,
-  ReceiptEvent,
   RelationshipLeaf,
   TwinLeaves,
-} from "./result.js";
+} from "./ledger-types.js";
 import type { CheckedSeries } from "./series/result.js";
 
 export interface CheckedCase {
@@ -94,17 +92,6 @@ export interface Point {
 }
 
 export interface CaseSeries extends ProvenTotals, Meaning {}
-
-/** A disclosed operation that took effect. */
-export interface Applied {
-  readonly header: BlockHeader;
-  readonly transactionId: Uint8Array;
-  readonly event: ReceiptEvent;
-  readonly operation: Operation;
-  readonly authors: readonly string[];
-  /** Set if a rule or an approval generated it. */
-  readonly effect: Effect | null;
-}
 
 /** A link as the file last shows it. At least one of `added` and `removed` is set. */
 export interface Link {

@@ -11,14 +11,8 @@ import { inDomain } from "../core/hashes.js";
 import { verifySignature } from "../core/keys.js";
 import { MAX_BYTES, VALUES_MAX } from "./bundle.js";
 import { keyText, presentReaders } from "./claims/records.js";
-import type {
-  Duty,
-  Member,
-  PrivateSeriesLeaf,
-  Proven,
-  SeriesBinding,
-  VerifiedErasure,
-} from "./result.js";
+import type { Member, PrivateSeriesLeaf, SeriesBinding } from "./ledger-types.js";
+import type { Duty, Proven, VerifiedErasure } from "./result.js";
 import { DAY_US } from "./series/days.js";
 import { collectionOf, holdersOf, isHolder } from "./series/records.js";
 import { bytes, fields, int, list, record, type Shape, stored, str, tuple } from "./shapes.js";

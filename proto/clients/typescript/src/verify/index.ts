@@ -18,7 +18,7 @@ export {
 export { type Claim, MAX_BYTES } from "./bundle.js";
 export type * from "./case-result.js";
 export { checkClaim } from "./claims/checks.js";
-export { checkSamples, type Sample } from "./claims/totals.js";
+export { checkSamples } from "./claims/totals.js";
 export type {
   CheckedExcursion,
   CustodyEntry,
@@ -28,6 +28,7 @@ export type {
   Share,
 } from "./excursions/result.js";
 export { type VerifyOptions, verifyFile } from "./files.js";
+export type * from "./ledger-types.js";
 export { checkBareClaim, type Followed, follow, truncation } from "./light-client.js";
 export type * from "./result.js";
 export type * from "./series/result.js";

@@ -14,7 +14,8 @@ import { truncated } from "./chain/recovery.js";
 import { checkFinalHead, originAt, witnessesOf } from "./chain/trust.js";
 import { checkCertificate } from "./chain/witnesses.js";
 import { checkClaim } from "./claims/checks.js";
-import type { Certificate, Checkpoint, Proven, TrustState } from "./result.js";
+import type { Certificate, Checkpoint, TrustState } from "./ledger-types.js";
+import type { Proven } from "./result.js";
 import { verify } from "./verify.js";
 
 const NO_HEAD = "it does not prove a state of the ledger";

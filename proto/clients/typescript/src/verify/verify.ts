@@ -22,7 +22,8 @@ import {
 } from "./chain/trust.js";
 import { certifiedByLater } from "./chain/witnesses.js";
 import { checkClaim } from "./claims/checks.js";
-import type { Checkpoint, Consortium, Proven, Recovery, TrustState } from "./result.js";
+import type { Checkpoint, Consortium, Recovery, TrustState } from "./ledger-types.js";
+import type { Proven } from "./result.js";
 
 type AtHead = TrustState & { readonly head: Checkpoint };
 

@@ -3,8 +3,7 @@
 import { clone } from "@bufbuild/protobuf";
 import { type Operation, OperationSchema } from "../v1/operation_pb.js";
 import type { CheckedCase, TimelineEntry } from "../verify/case-result.js";
-import { say, sentences } from "./catalogue.js";
-import { describeOperation } from "./operations.js";
+import { describeOperation, say, sentences } from "./catalogue.js";
 
 const ENTRIES_MAX = 5;
 const ALARM_NAMES_MAX = 3;

@@ -4,7 +4,10 @@
  * Python's catalogue.py does the same. A tree is a constant, or an array that begins with its kind.
  */
 
-import { FUNCTIONS, field, isTrue, text } from "./functions.js";
+import { create, toBinary } from "@bufbuild/protobuf";
+import { attempt, fail } from "../core/errors.js";
+import { type Operation, OperationSchema } from "../v1/operation_pb.js";
+import { asMessage, choice, FUNCTIONS, field, isTrue, text } from "./functions.js";
 import { TEMPLATES } from "./templates.js";
 
 type Scope = Map<string, unknown>;
@@ -27,6 +30,36 @@ export function variants(name: string): string[] {
   const own = [...TEMPLATES.keys()].filter((each) => each.startsWith(`${name}[`));
   return own.map((each) => each.slice(name.length + 1, -1));
 }
+
+/**
+ * Returns the words that follow an operation's authors, such as `set pump-7's flow to 13.0`.
+ *
+ * Unless it is `done`, the verbs are infinitives, to follow `asked to`.
+ */
+export function describeOperation(
+  operation: Operation = create(OperationSchema),
+  done = true,
+): string {
+  const words = attempt(() => operationWords(operation, done)) ?? say("unreadable", done);
+  const isVote = !done && ["propose", "vote"].includes(operation.kind.case ?? "");
+  return isVote ? `${words}, ${say("as_a_vote")}` : words;
+}
+
+function operationWords(operation: Operation, done: boolean): string {
+  // A field of a newer version could change the meaning of those that are known.
+  const known = toBinary(OperationSchema, operation, { writeUnknownFields: false });
+  if (known.length !== toBinary(OperationSchema, operation).length) fail("UNKNOWN_FIELD");
+  const { key, content } = choice(operation, "kind");
+  return say("operation_words", key, content, done, false);
+}
+
+/** What a template can call: the plain functions, and those that use the catalogue themselves. */
+const CALLABLE: typeof FUNCTIONS = {
+  ...FUNCTIONS,
+  variants,
+  describe: (operation: unknown, done: boolean) =>
+    describeOperation(asMessage(operation)?.message as Operation | undefined, done),
+};
 
 function evaluate(tree: unknown, scope: Scope): unknown {
   if (!Array.isArray(tree)) return tree;
@@ -63,7 +96,7 @@ function evaluate(tree: unknown, scope: Scope): unknown {
 }
 
 function call(name: string, given: unknown[]): unknown {
-  const own = FUNCTIONS[name] as ((...given: unknown[]) => unknown) | undefined;
+  const own = CALLABLE[name] as ((...given: unknown[]) => unknown) | undefined;
   return own ? own(...given) : sentences(name, ...given);
 }
 

@@ -2,7 +2,6 @@
 
 import { toHex } from "../core/bytes.js";
 import type {
-  CheckedProperty,
   ContentLeaf,
   Leaf,
   Origin,
@@ -10,8 +9,8 @@ import type {
   Totals,
   TwinLeaves,
   Update,
-  VerifiedFile,
-} from "../verify/result.js";
+} from "../verify/ledger-types.js";
+import type { CheckedProperty, VerifiedFile } from "../verify/result.js";
 import { countedTotals } from "../verify/series/result.js";
 import { say, variants } from "./catalogue.js";
 import { type Json, jsonText, object, operationJson, valueJson } from "./json.js";

@@ -12,15 +12,13 @@ import { attempt, fail } from "../core/errors.js";
 import { isRuleVersion, partition } from "../core/names.js";
 import { exactAscii, quoted } from "../core/untrusted.js";
 import { fromWire } from "../core/values.js";
-import { type Operation, OperationSchema } from "../v1/operation_pb.js";
+import { OperationSchema } from "../v1/operation_pb.js";
 import type { Value } from "../v1/value_pb.js";
 import { parseJoinFile } from "../verify/chain/signed-files.js";
-import type { Effect, ReceiptEvent } from "../verify/result.js";
-import { variants } from "./catalogue.js";
+import type { Effect, ReceiptEvent } from "../verify/ledger-types.js";
 import { condition, minutes, pathText } from "./clauses.js";
 import { day, grouped, legibleQuote, moment, roughly, rounded, timeText } from "./formats.js";
 import { enumName } from "./json.js";
-import { describeOperation } from "./operations.js";
 import * as phrases from "./phrases.js";
 
 type Whole = bigint | number;
@@ -105,7 +103,7 @@ function steps(events: ReceiptEvent[], effects: Effect[]) {
 
 // Messages. A template reaches each through an operation.
 
-function asMessage(owner: unknown): ReflectMessage | undefined {
+export function asMessage(owner: unknown): ReflectMessage | undefined {
   if (isMessage(owner, OperationSchema)) return reflect(OperationSchema, owner);
   return isReflectMessage(owner) ? owner : undefined;
 }
@@ -172,7 +170,6 @@ export const FUNCTIONS: Record<string, (...given: never[]) => unknown> = {
   in: isIn,
   "not in": (item, items) => !isIn(item, items),
   refuse: fail,
-  variants,
   // Texts.
   text,
   joined: (texts: string[], separator: string) => texts.join(separator),
@@ -239,6 +236,4 @@ export const FUNCTIONS: Record<string, (...given: never[]) => unknown> = {
   minutes,
   path_text: pathText,
   condition,
-  describe: (operation: unknown, done: boolean) =>
-    describeOperation(asMessage(operation)?.message as Operation | undefined, done),
 };

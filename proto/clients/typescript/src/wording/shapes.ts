@@ -1,7 +1,8 @@
 /** Adds to a checked claim what its templates read, but cannot compute. */
 
 import { natural } from "../core/bytes.js";
-import type { CheckedClaim, CheckedHistory, Update } from "../verify/result.js";
+import type { Update } from "../verify/ledger-types.js";
+import type { CheckedClaim, CheckedHistory } from "../verify/result.js";
 import { caseShape } from "./case.js";
 import { excursionShape } from "./excursion.js";
 

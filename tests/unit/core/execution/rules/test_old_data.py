@@ -8,15 +8,12 @@ from tests.support.execution.chain import MAKER, START_US
 from tests.support.execution.contracts import MINUTE_US, PAST_US, at, raised, ruled, samples
 from tests.support.execution.protocol_2 import correcting
 from tests.support.execution.ruling import adopt, reported
-from tests.support.ledger.refusals import refused
 from tests.support.ledger.wire import create, delete, delete_rule, put_rule, relate, set_, update
 from tests.support.reference.comparison import Both
 from twinledger.client.operations import accept_rule, disable_rule, trigger_rule
-from twinledger.core.ledger.errors import Code
 from twinledger.core.ledger.limits import DEFAULT_LIMITS
 from twinledger.core.twins.access_rules import Effect, Permission
 from twinledger.core.twins.series.corrections import SampleChange
-from twinledger.server.services.before_protocol_3 import check_snapshot
 
 STOP = "when telemetry.t > 100 then send stop within 5m raise hot"
 CUT_OUT = 'when telemetry.t > 100 then set desired.power = 0, state = "hot"'
@@ -562,14 +559,6 @@ def test_an_old_update_neither_puts_off_a_silence_nor_brings_it_forward_nor_ends
     assert raised(at(chain, 151, TRIGGER), START_US) == [("quiet", 150, None)]
     assert raised(at(chain, 400, observed(200, set_("x", 3)))) == []
     assert at(chain, 500, TRIGGER).outcome == "RULE_NOT_DUE"
-
-
-def test_an_older_program_is_refused_a_memory_with_a_debt_which_it_could_not_read():
-    chain = under_3(STOP)
-    check_snapshot(chain.state)
-    chain.submit(samples(t={0: 130}))
-    with refused(Code.PROTOCOL_UNKNOWN):
-        check_snapshot(chain.state)
 
 
 @pytest.mark.parametrize("has_sent", [True, False])

@@ -25,7 +25,7 @@ from twinledger.client.plans.consequences.rule_rights import lacking
 from twinledger.client.rule_text import InvalidRule, check_rule, parse_rule
 from twinledger.core.consortium.governance.changes import ReleaseSignOffs, RemoveMember
 from twinledger.core.consortium.identities import find_identity
-from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.errors import Code
 from twinledger.core.ledger.roles import Role
 from twinledger.core.ledger.state import Overlay
 from twinledger.core.queries.approval_parties import needed_parties
@@ -36,7 +36,6 @@ from twinledger.core.twins.rules.printing import print_rule
 from twinledger.core.twins.series.corrections import SampleChange
 from twinledger.core.twins.state_kinds import kind_of
 from twinledger.core.twins.visibility import Visibility
-from twinledger.server.services.before_protocol_3 import check_rule_record
 from twinledger.v1.operation_pb2 import Operation
 
 BOTH = [UTILITY, MAKER]
@@ -259,14 +258,6 @@ def test_a_client_warns_of_a_granted_write_only_if_a_sign_off_stops_it(earlier, 
     access = load_access(chain.state, load_twin(chain.state, "pump"), chain.now_us)
     missing = lacking("maker/rule@1", definition(CONTRACT), "pump", {}, lambda _: access)
     assert [(each.path, each.sign_off) for each in missing] == lacks
-
-
-def test_an_older_client_is_refused_the_records_that_it_would_misread():
-    chain = without_gone(bound(chain=three_members()))
-    chain.append(proposing(chain, ReleaseSignOffs("gone")))
-    for key in (b"rule-version/maker/rule@1", b"proposal/0000000003"):
-        with pytest.raises(LedgerError, match="protocol 3"):
-            check_rule_record(key, chain.state.get(key))
 
 
 def without_gone(chain):

@@ -64,8 +64,6 @@ def prove(chain: Chain, request: pb.ProveRequest) -> bytes:
         recheck=lambda: None,
         block_time_us=lambda _: 0,
         now_us=lambda: 0,
-        is_outdated=False,
-        lacks_protocol_3=False,
     )
     return proving(chain).prove(request, auditor).bundle
 

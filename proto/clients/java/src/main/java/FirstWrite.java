@@ -32,6 +32,8 @@ public final class FirstWrite {
   private static final long MINUTE_US = 60_000_000;
   private static final Metadata.Key<byte[]> TOKEN =
       Metadata.Key.of("twinledger-read-token-bin", Metadata.BINARY_BYTE_MARSHALLER);
+  private static final Metadata.Key<String> PROTOCOL =
+      Metadata.Key.of("twinledger-protocol", Metadata.ASCII_STRING_MARSHALLER);
 
   private final ByteString chainId;
   private final JsonNode node;
@@ -136,6 +138,7 @@ public final class FirstWrite {
             .toByteString();
     ByteString signature = sign("twinledger/v1/read-token\0", body);
     var headers = new Metadata();
+    headers.put(PROTOCOL, "3");
     headers.put(
         TOKEN, ReadToken.newBuilder().setBody(body).setSignature(signature).build().toByteArray());
     return MetadataUtils.newAttachHeadersInterceptor(headers);

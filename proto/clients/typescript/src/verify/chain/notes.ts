@@ -13,7 +13,7 @@ import {
 import { INT_MAX } from "../../core/canonical.js";
 import { fail } from "../../core/errors.js";
 import { HASH_SIZE, hash } from "../../core/hashes.js";
-import type { Checkpoint } from "../result.js";
+import type { Checkpoint } from "../ledger-types.js";
 
 const BYTES_MAX = 1 << 20;
 const LINES_MAX = 128;

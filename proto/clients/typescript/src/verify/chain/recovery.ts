@@ -10,7 +10,7 @@ import { fail, LedgerError } from "../../core/errors.js";
 import { domainHash, inDomain } from "../../core/hashes.js";
 import { memberOf, partition } from "../../core/names.js";
 import { excerpt } from "../../core/untrusted.js";
-import type { Certificate, Consortium, Member, MemberNode, Recovery } from "../result.js";
+import type { Certificate, Consortium, Member, MemberNode, Recovery } from "../ledger-types.js";
 import { checkDistinct, doubled } from "./consortium.js";
 import { type Json, JsonField } from "./json.js";
 import { epochOf } from "./notes.js";

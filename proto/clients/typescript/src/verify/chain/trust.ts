@@ -16,7 +16,7 @@ import type {
   Consortium,
   TrustState,
   WitnessSet,
-} from "../result.js";
+} from "../ledger-types.js";
 import { decodePath, verifyConsistency, verifyInclusion } from "../trees.js";
 import { decodeConsortium, readGenesis } from "./consortium.js";
 import { headOf, isSameHead, originOf } from "./notes.js";

@@ -20,7 +20,7 @@ import { attempt, catching, fail } from "../../core/errors.js";
 import { inDomain } from "../../core/hashes.js";
 import { PUBLIC_KEY_SIZE, SIGNATURE_SIZE, verifySignature } from "../../core/keys.js";
 import { memberOf } from "../../core/names.js";
-import type { Certificate, Checkpoint, Consortium, Witness, WitnessSet } from "../result.js";
+import type { Certificate, Checkpoint, Consortium, Witness, WitnessSet } from "../ledger-types.js";
 import { decodeCheckpoint, encodeCheckpoint, keyId, type NoteLine, parseNote } from "./notes.js";
 
 const ENDORSEMENTS_MAX = 24;

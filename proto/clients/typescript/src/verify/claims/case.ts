@@ -12,11 +12,18 @@ import { HASH_SIZE, transactionId } from "../../core/hashes.js";
 import { memberOf } from "../../core/names.js";
 import { quoted } from "../../core/untrusted.js";
 import type { ClaimOf, ReceiptProof, ValueProof } from "../bundle.js";
-import type { Applied, CaseState, CheckedCase, Course, Point } from "../case-result.js";
+import type { CaseState, CheckedCase, Course, Point } from "../case-result.js";
 import { checkIncluded } from "../chain/trust.js";
 import { type Clause, clauseOf } from "../excursions/clause.js";
 import { ENTRIES, runOfEntries } from "../excursions/entries.js";
-import type { BlockHeader, Checkpoint, Origin, ProvenTotals, Receipt } from "../result.js";
+import type {
+  Applied,
+  BlockHeader,
+  Checkpoint,
+  Origin,
+  ProvenTotals,
+  Receipt,
+} from "../ledger-types.js";
 import { type CheckedSeries, countedTotals } from "../series/result.js";
 import { checkSeries } from "../series/series.js";
 import { decodePath, positionOf, verifyInBlock } from "../trees.js";

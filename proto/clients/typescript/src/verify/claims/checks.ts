@@ -12,7 +12,8 @@ import { domainHash, HASH_SIZE, transactionId, treeHash, ZERO_HASH } from "../..
 import type { Claim, ClaimOf, DisclosedLeaf, TwinProof } from "../bundle.js";
 import { checkIncluded, readConsortium } from "../chain/trust.js";
 import { checkExcursion } from "../excursions/checking.js";
-import type { CheckedClaim, Checkpoint, Transaction, TwinRecord, Update } from "../result.js";
+import type { Checkpoint, Transaction, TwinRecord, Update } from "../ledger-types.js";
+import type { CheckedClaim } from "../result.js";
 import { checkFalseSeal } from "../series/false-seal.js";
 import { checkSeries } from "../series/series.js";
 import { bytes } from "../shapes.js";

@@ -7,7 +7,7 @@ import { fail } from "../../core/errors.js";
 import { type Content, type Model, ModelSchema, type Quantity } from "../../v1/model_pb.js";
 import type { ValueProof } from "../bundle.js";
 import type { Meaning } from "../case-result.js";
-import type { Origin } from "../result.js";
+import type { Origin } from "../ledger-types.js";
 import { fields, map, stored } from "../shapes.js";
 import { origin } from "./records.js";
 

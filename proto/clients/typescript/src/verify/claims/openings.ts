@@ -8,7 +8,8 @@ import { type CanonicalValue, decode, encode } from "../../core/canonical.js";
 import { attempt, fail } from "../../core/errors.js";
 import { domainHash, HASH_SIZE, hash } from "../../core/hashes.js";
 import type { ClaimOf } from "../bundle.js";
-import type { CheckedClaim, Checkpoint, Leaf, Opening } from "../result.js";
+import type { Checkpoint, Leaf, Opening } from "../ledger-types.js";
+import type { CheckedClaim } from "../result.js";
 import { bytes, int, record, str } from "../shapes.js";
 
 const CHUNK_BYTES = 1 << 20;

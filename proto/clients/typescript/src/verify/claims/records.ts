@@ -5,7 +5,7 @@ import { type CanonicalMap, decode } from "../../core/canonical.js";
 import { attempt, errorsAs, fail } from "../../core/errors.js";
 import * as names from "../../core/names.js";
 import { excerpt, quoted } from "../../core/untrusted.js";
-import type { Leaf, Origin, SeriesBinding, TwinRecord } from "../result.js";
+import type { Leaf, Origin, SeriesBinding, TwinRecord } from "../ledger-types.js";
 import {
   anything,
   bool,

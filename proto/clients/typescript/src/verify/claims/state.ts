@@ -4,7 +4,7 @@ import { compare, isAscending, utf8 } from "../../core/bytes.js";
 import { type Code, errorsAs, fail } from "../../core/errors.js";
 import { twinId } from "../../core/names.js";
 import type { PartProof, TwinProof, ValueProof } from "../bundle.js";
-import type { BlockHeader, TwinLeaves, TwinRecord } from "../result.js";
+import type { BlockHeader, TwinLeaves, TwinRecord } from "../ledger-types.js";
 import { decodeStateProof, verifyLeaf, verifyValue } from "../trees.js";
 import { checkStateKey, decodeLeaf, decodeTwin } from "./records.js";
 

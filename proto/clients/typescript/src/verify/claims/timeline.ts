@@ -12,7 +12,6 @@ import { fromWire } from "../../core/values.js";
 import type { Operation } from "../../v1/operation_pb.js";
 import type { Batch } from "../../v1/telemetry_pb.js";
 import type {
-  Applied,
   CaseState,
   CheckedCase,
   CorrectionEntry,
@@ -21,7 +20,7 @@ import type {
   OperationEntry,
   SampleEntry,
 } from "../case-result.js";
-import type { Origin, ProvenTotals, Totals } from "../result.js";
+import type { Applied, Origin, ProvenTotals, Totals } from "../ledger-types.js";
 import { ordered } from "./ordering.js";
 
 /** An operation with more samples is one entry. */

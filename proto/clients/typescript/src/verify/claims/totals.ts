@@ -12,7 +12,8 @@ import { domainHash, ZERO_HASH } from "../../core/hashes.js";
 import * as names from "../../core/names.js";
 import { excerpt, quoted } from "../../core/untrusted.js";
 import type { ValueProof } from "../bundle.js";
-import type { CheckedClaim, Correction, ProvenTotals, Totals } from "../result.js";
+import type { Correction, ProvenTotals, Sample, Totals } from "../ledger-types.js";
+import type { CheckedClaim } from "../result.js";
 import { countedTotals } from "../series/result.js";
 import {
   anything,
@@ -211,11 +212,6 @@ export function combined(
     corrections: total("corrections"),
     revisions: total("revisions"),
   };
-}
-
-export interface Sample {
-  readonly timeUs: bigint;
-  readonly value: CanonicalValue;
 }
 
 /**

@@ -34,7 +34,7 @@ import type {
   Receipt,
   ReceiptEvent,
   Transaction,
-} from "../result.js";
+} from "../ledger-types.js";
 import { anything, bytes, int, list, map, str } from "../shapes.js";
 import { decodePath, verifyInBlock } from "../trees.js";
 

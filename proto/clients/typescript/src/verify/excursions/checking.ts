@@ -11,7 +11,7 @@ import { errorsAs, fail } from "../../core/errors.js";
 import { isRuleVersion, partition } from "../../core/names.js";
 import { origin } from "../claims/records.js";
 import { HOUR_US } from "../claims/totals.js";
-import type { Checkpoint, Origin } from "../result.js";
+import type { Checkpoint, Origin } from "../ledger-types.js";
 import { need } from "../series/records.js";
 import { fields, int, list, stored, str } from "../shapes.js";
 import {

@@ -6,7 +6,7 @@
 
 import { natural } from "../../core/bytes.js";
 import { isNumber } from "../../core/canonical.js";
-import type { Sample } from "../claims/totals.js";
+import type { Sample } from "../ledger-types.js";
 import { runs } from "../series/tally.js";
 import type { Clause, Judge } from "./clause.js";
 import type { Episode, Figures, Leg, Share } from "./result.js";

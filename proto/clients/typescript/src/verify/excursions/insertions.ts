@@ -7,7 +7,7 @@
 
 import { natural } from "../../core/bytes.js";
 import { HOUR_US } from "../claims/totals.js";
-import type { Totals } from "../result.js";
+import type { Totals } from "../ledger-types.js";
 import { countedTotals } from "../series/result.js";
 import { greatest, least, sum } from "./episodes.js";
 import type { Episode, Readings } from "./result.js";

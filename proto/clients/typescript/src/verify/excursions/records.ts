@@ -3,13 +3,18 @@
 import { compare, natural } from "../../core/bytes.js";
 import { errorsAs, fail } from "../../core/errors.js";
 import type { ClaimOf, ValueProof } from "../bundle.js";
-import type { Applied } from "../case-result.js";
 import { checkIncluded } from "../chain/trust.js";
 import { checkDisclosed, checkReceipts, STATES_MAX } from "../claims/case.js";
 import { keyText } from "../claims/records.js";
 import { checkOrder, checkPart, checkValue } from "../claims/state.js";
 import { decodeReceipt } from "../claims/transactions.js";
-import type { BlockHeader, Checkpoint, ReceiptEvent, TwinLeaves } from "../result.js";
+import type {
+  Applied,
+  BlockHeader,
+  Checkpoint,
+  ReceiptEvent,
+  TwinLeaves,
+} from "../ledger-types.js";
 import { need } from "../series/records.js";
 
 export type Claim = ClaimOf<"excursion">;

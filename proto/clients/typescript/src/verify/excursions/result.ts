@@ -6,9 +6,15 @@
  */
 
 import type { CanonicalValue } from "../../core/canonical.js";
-import type { Applied } from "../case-result.js";
-import type { Sample } from "../claims/totals.js";
-import type { BlockHeader, Correction, Origin, Totals, TwinLeaves } from "../result.js";
+import type {
+  Applied,
+  BlockHeader,
+  Correction,
+  Origin,
+  Sample,
+  Totals,
+  TwinLeaves,
+} from "../ledger-types.js";
 import type { CheckedSeries, Gap } from "../series/result.js";
 import type { Clause, Judge } from "./clause.js";
 

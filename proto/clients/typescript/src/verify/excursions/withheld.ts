@@ -5,7 +5,7 @@
  */
 
 import { natural } from "../../core/bytes.js";
-import type { SeriesBinding } from "../result.js";
+import type { SeriesBinding } from "../ledger-types.js";
 import { DAY_US, gap, lastUs, type Period } from "../series/days.js";
 import { collectionOf } from "../series/records.js";
 import type { Gap } from "../series/result.js";

@@ -4,12 +4,11 @@ import { dataView, equal, isAscending, natural } from "../../core/bytes.js";
 import { domainHash } from "../../core/hashes.js";
 import type { DayProof } from "../bundle.js";
 import { HOUR_US } from "../claims/totals.js";
-import type { Origin, SeriesBinding } from "../result.js";
+import type { Origin, SeriesBinding } from "../ledger-types.js";
 import { anything, list } from "../shapes.js";
 import {
   DAY_PART,
   Excerpt,
-  type Figures,
   keyRange,
   type Leaf,
   NODE_BYTES,
@@ -23,7 +22,7 @@ import {
   timesOf,
 } from "./leaves.js";
 import { checkLinks, type Day, need, type Slot, sealIn, sealWord } from "./records.js";
-import type { Gap, SealWord } from "./result.js";
+import type { Figures, Gap, SealWord } from "./result.js";
 
 export const DAY_US = 24n * HOUR_US;
 /** How far a sample's time may lie after that of its block. */

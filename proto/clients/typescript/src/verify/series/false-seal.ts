@@ -5,7 +5,7 @@ import { encode } from "../../core/canonical.js";
 import { errorsAs } from "../../core/errors.js";
 import { ZERO_HASH } from "../../core/hashes.js";
 import type { ClaimOf } from "../bundle.js";
-import type { Checkpoint } from "../result.js";
+import type { Checkpoint } from "../ledger-types.js";
 import { asSealed, checkSegments, evidentRefusal, HOURS, hasHour, periodOf } from "./days.js";
 import {
   DAY_PART,

@@ -6,9 +6,10 @@ import { attempt, catching, fail } from "../../core/errors.js";
 import { domainHash, leafHash, nodeHash } from "../../core/hashes.js";
 import { VALUES_MAX } from "../bundle.js";
 import { combined, NO_SAMPLES, sampleBytes } from "../claims/totals.js";
-import type { Origin, Totals } from "../result.js";
+import type { Origin } from "../ledger-types.js";
 import { anything, bool, bytes, float, int, list, str, tuple } from "../shapes.js";
 import { need } from "./records.js";
+import type { Figures } from "./result.js";
 
 export const NODE_BYTES = 48;
 export const DAY_PART = 24n;
@@ -25,9 +26,6 @@ export interface Leaf {
   readonly segments: bigint[];
   readonly notes: CanonicalValue[];
 }
-
-/** A leaf's totals before any correction. `corrections` is the number of its notes. */
-export type Figures = Omit<Totals, "fromUs" | "toUs">;
 
 /** Returns what `read` does, unless it throws or returns nothing. */
 function wellFormed<T>(fault: string, read: () => T | false): T {

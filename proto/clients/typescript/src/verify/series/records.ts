@@ -9,7 +9,7 @@ import type { ClaimOf } from "../bundle.js";
 import { checkIncluded } from "../chain/trust.js";
 import { keyText, presentReaders } from "../claims/records.js";
 import { checkOrder, checkPart, checkValue } from "../claims/state.js";
-import type { BlockHeader, Checkpoint, PrivateSeriesLeaf, SeriesBinding } from "../result.js";
+import type { BlockHeader, Checkpoint, PrivateSeriesLeaf, SeriesBinding } from "../ledger-types.js";
 import { bytes, fields, int, list, stored, str } from "../shapes.js";
 import type { SealWord } from "./result.js";
 

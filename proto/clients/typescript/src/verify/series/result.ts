@@ -6,8 +6,7 @@
  */
 
 import type { CanonicalValue } from "../../core/canonical.js";
-import type { BlockHeader, ProvenTotals } from "../result.js";
-import type { Figures } from "./leaves.js";
+import type { BlockHeader, ProvenTotals, Totals } from "../ledger-types.js";
 
 /** Only a proof without gaps has `totals`, so that no program takes a part for the whole. */
 export type CheckedSeries = SeriesFacts &
@@ -74,6 +73,9 @@ export interface SealWord {
   /** Those who dispute a seal of the day, unless their member vouches for this one. */
   readonly disputers: readonly string[];
 }
+
+/** A leaf's totals before any correction. `corrections` is the number of its notes. */
+export type Figures = Omit<Totals, "fromUs" | "toUs">;
 
 export interface CheckedFalseSeal extends SealWord {
   readonly kind: "false_seal";

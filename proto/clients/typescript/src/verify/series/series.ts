@@ -4,7 +4,7 @@ import { natural } from "../../core/bytes.js";
 import { errorsAs } from "../../core/errors.js";
 import type { ClaimOf, DayProof } from "../bundle.js";
 import { HOUR_US, parsePeriod, readTotals } from "../claims/totals.js";
-import type { Checkpoint, Totals } from "../result.js";
+import type { Checkpoint, Totals } from "../ledger-types.js";
 import { DAY_US, DayContent, gap, keysOf, lastUs, periodOf, type Span, sumsUp } from "./days.js";
 import { narrowed, need, Records } from "./records.js";
 import type { CheckedSeries, Gap } from "./result.js";

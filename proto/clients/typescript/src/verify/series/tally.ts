@@ -4,7 +4,7 @@ import { natural, toHex } from "../../core/bytes.js";
 import type { CanonicalValue } from "../../core/canonical.js";
 import { ZERO_HASH } from "../../core/hashes.js";
 import { chainSample, combined, NO_SAMPLES, sampleBytes } from "../claims/totals.js";
-import type { Correction, Totals } from "../result.js";
+import type { Correction, Totals } from "../ledger-types.js";
 import {
   DAY_US,
   type DayContent,
