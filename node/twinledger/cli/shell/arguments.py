@@ -116,7 +116,7 @@ def zone_of(ctx: click.Context) -> tzinfo | None:
     Those options are eager, so that they are known to the callbacks of the others.
     """
     if own := ctx.params.get("zone"):
-        zone = own if isinstance(own, tzinfo) else zones.read_zone(own, zones.TABLE)
+        zone = own if isinstance(own, tzinfo) else zones.read_table_zone(own)
         return zone or zones.zone_named(own)
     with suppress_codes(Code.NO_LEDGER_NAMED):
         trusted = profiles.find_trusted(ctx.params.get("devnet"), ctx.params.get("profile"))

@@ -53,10 +53,9 @@ from twinledger.core.inputs.cells import (
     written,
 )
 from twinledger.core.inputs.headers import beyond_name, unit_in
-from twinledger.core.inputs.numbers import LOGGER, read_number
 from twinledger.core.inputs.numerals import numeral_of
 from twinledger.core.inputs.times import parse_time
-from twinledger.core.inputs.values import read_sample
+from twinledger.core.inputs.values import LOGGER_NUMBERS, read_number, read_sample
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.escapes import short_path_name, short_twin_name
 from twinledger.core.ledger.untrusted import shortened
@@ -157,7 +156,9 @@ class SampleSource:
             return plain
         if plain is not None:
             return self._table if _is_refinement(self._table, plain) else plain
-        are_numbers = (read_number(it, LOGGER) is not None for it in self._table.words.values())
+        are_numbers = (
+            read_number(it, LOGGER_NUMBERS) is not None for it in self._table.words.values()
+        )
         if (fault := self._plain_fault) and any(are_numbers) and not self.as_text:
             raise fault  # NaN among texts
         return self._table

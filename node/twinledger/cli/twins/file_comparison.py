@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.bulk.importing.samples.classifying import Clash, Dialect, classify
+from twinledger.bulk.importing.samples.classifying import Clash, FileKind, classify
 from twinledger.bulk.importing.samples.private import unseen_periods
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
@@ -14,7 +14,6 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.system.warning import redirected
 
-_DIALECT: Final = Dialect(partial(sample_identity, 0))
 _ENDINGS: Final = {
     Clash.DIFFERS: "where {} is recorded. Both would count",
     Clash.UNCLEAR: (
@@ -82,7 +81,14 @@ def compared(
 ) -> Compared:
     """Compares a file with the known samples, as `classify` does."""
     lacking, clashes = classify(
-        file.times_us, file.values, known, former, _DIALECT, corrects=corrects, may_undo=may_undo
+        file.times_us,
+        file.values,
+        known,
+        former,
+        FileKind.SERIES,
+        identity=partial(sample_identity, 0),
+        corrects=corrects,
+        may_undo=may_undo,
     )
     changes, conflicts = {}, {}
     for index, (clash, others) in clashes.items():

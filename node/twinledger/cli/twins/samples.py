@@ -66,7 +66,7 @@ from twinledger.client.internal.writing import (
     readings,
     refused_row,
 )
-from twinledger.core.inputs.series_file import sample_lines
+from twinledger.core.inputs.cells import sample_lines
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.core.ledger.json_form import to_json

@@ -34,8 +34,8 @@ from twinledger.client.samples import Samples
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.series_reads import SeriesReader
+from twinledger.core.inputs.cells import sample_lines
 from twinledger.core.inputs.durations import keep_days
-from twinledger.core.inputs.series_file import sample_lines
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.limits import DAY_US, HOUR_US

@@ -8,9 +8,8 @@ from twinledger.connectors.mapping.clocks import Clocks, Series
 from twinledger.connectors.mapping.settings import PayloadMapping
 from twinledger.connectors.readings import NUMBER_OR_TEXT
 from twinledger.core.inputs.digits import is_in_doubt, number_in
-from twinledger.core.inputs.numbers import DEVICE, DOUBLES, read_number
 from twinledger.core.inputs.times import counted_ns, microseconds, read_iso
-from twinledger.core.inputs.values import read_value
+from twinledger.core.inputs.values import ONLY_DOUBLES, PAYLOAD_NUMBERS, read_number, read_value
 from twinledger.core.ledger import json_form
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import excerpt
@@ -58,7 +57,9 @@ def content_of(payload: bytes, *, as_text: bool = False) -> Any:
             return text  # such as [E12] overheated
     if is_document:
         return _document(text)
-    number = read_number(text, DEVICE)  # one that cannot be stored is refused with its mapping
+    number = read_number(
+        text, PAYLOAD_NUMBERS
+    )  # one that cannot be stored is refused with its mapping
     return read_value(text) if number is None else number
 
 
@@ -172,7 +173,7 @@ def _number(value: object) -> float:
         return value
     if not isinstance(value, str):
         raise unreadable("its value is not a number")
-    if (number := read_number(value, DOUBLES)) is not None:
+    if (number := read_number(value, ONLY_DOUBLES)) is not None:
         return number
     if "," not in value or (number := number_in(value)) is None:
         raise unreadable(f"{excerpt(value)} is not a number")

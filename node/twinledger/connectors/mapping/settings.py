@@ -20,7 +20,7 @@ from pydantic import (
 from twinledger.client.internal.writing import declared_paths
 from twinledger.connectors.readings import Reading
 from twinledger.core.inputs.unit_names import unit_named
-from twinledger.core.inputs.zones import DEVICE, read_zone
+from twinledger.core.inputs.zones import read_zone
 from twinledger.core.ledger import names
 from twinledger.core.ledger.canonical import MAX_DEPTH
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
@@ -54,7 +54,7 @@ def _json_path(text: str) -> str:
 
 
 def _zone(name: object) -> tzinfo:
-    if zone := read_zone(str(name), DEVICE):
+    if zone := read_zone(str(name)):
         return zone
     raise ValueError(
         f"this machine knows no zone {name}: write it like Europe/Berlin, UTC or -05:00"

@@ -1,10 +1,13 @@
 """Reads the values that users and devices give, and fits them to a model. It is pure.
 
-Each kind of value has one reader. Where released ways of writing differ, the caller passes a named
-dialect. ``docs/values.md`` lists them for users.
+``docs/values.md`` tells users what each way of writing accepts. Start with ``fitting``, which turns
+a value into what its model stores. The other modules each read one kind of thing:
 
-Read in this order: ``values`` with ``numbers``, ``numerals`` and ``digits`` (texts), ``fitting``
-with ``units`` and ``positions`` (from a value to what its model stores), ``unit_names``,
-``headers`` and ``temperatures`` (which unit a text states), ``times`` with ``dates``,
-``durations`` and ``zones``, ``steps`` (a calendar's buckets), and ``findings`` (for the writer).
+* Values: ``values`` (untyped text), ``numerals`` (numbers as people write them), ``digits`` (texts
+  that may be a number or a code), ``cells`` (of a table) and ``positions`` (on the globe).
+* Units: ``units`` (conversions), ``unit_names`` with ``dtdl_units`` (their spellings), ``headers``
+  (the unit in a column's title) and ``temperatures`` (a temperature or a difference of two).
+* Time: ``times`` (ISO 8601), ``dates`` (local spellings), ``durations``, ``zones`` and ``steps``
+  (the buckets of a calendar).
+* ``findings`` has the warnings that a writer gets.
 """

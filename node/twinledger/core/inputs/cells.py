@@ -3,6 +3,7 @@
 import json
 import math
 import re
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from enum import Enum, auto
 from typing import Any, Final
@@ -137,3 +138,14 @@ def value_label(value: CanonicalValue, length_max: int) -> str:
 def _is_plain_word(text: str) -> bool:
     is_word = bool(_WORD.fullmatch(text)) and kind_of(text) is Kind.WORD
     return is_word and text.lower() not in GAPS_AMONG_NUMBERS and "_x000" not in text
+
+
+def sample_lines(times_us: Sequence[int], values: Sequence[CanonicalValue]) -> Iterator[str]:
+    """Yields a header and each sample as a line of ASCII."""
+    has_numbers = any(type(value) in (int, float) for value in values)
+    yield "time,value"
+    for time_us, value in zip(times_us, values, strict=True):
+        text = cell_text(value, has_numbers)
+        if '"' in text or "," in text:
+            text = '"' + text.replace('"', '""') + '"'
+        yield f"{Timestamp(time_us).isoformat()},{text}"

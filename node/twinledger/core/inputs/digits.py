@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Final
 
-from twinledger.core.inputs.numbers import DOUBLES, LOGGER, read_number
 from twinledger.core.inputs.numerals import numeral_of
+from twinledger.core.inputs.values import LOGGER_NUMBERS, ONLY_DOUBLES, read_number
 from twinledger.core.ledger.patterns import lazy_pattern
 from twinledger.core.ledger.untrusted import shortened
 
 
 def _codes(*others: str) -> re.Pattern[str]:
-    """Matches the numbers that may be meant as codes: 0071, 4E21, and those of one dialect."""
+    """Matches the numbers that may be meant as codes: 0071, 4E21, and those that `others` match."""
     return lazy_pattern("|".join((r"0\d+|\d+[Ee]\d+", *others)), re.ASCII)
 
 
@@ -73,8 +73,8 @@ def question(text: str, as_text: str) -> str:
 
 
 def _numbers(text: str) -> list[int | float]:
-    for dialect in (LOGGER, DOUBLES):
-        if (number := read_number(text, dialect)) is not None:
+    for syntax in (LOGGER_NUMBERS, ONLY_DOUBLES):
+        if (number := read_number(text, syntax)) is not None:
             return [number]
     if (numeral := numeral_of(text)) is None or numeral.unit:
         return []

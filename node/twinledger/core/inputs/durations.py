@@ -10,9 +10,9 @@ from twinledger.core.ledger.limits import DAY_US, UNITS_US
 from twinledger.core.ledger.patterns import lazy_pattern
 
 WAIT: Final = lazy_pattern(r"([1-9][0-9]{0,4})([smhd])")
-"""The dialect of an option that says how long."""
+"""The form of an option that says how long."""
 STEP: Final = lazy_pattern(r"([1-9][0-9]{0,4})(ms|s|m|h|d|w|mo|y)")
-"""That of a bucket's length."""
+"""The form of a bucket's length."""
 FROM_NOW: Final = lazy_pattern(r"now(?:([+-][0-9]{1,7})([smhd]))?")
 _LENGTHS_US: Final = UNITS_US | {"w": 7 * DAY_US, "mo": 30 * DAY_US, "y": 360 * DAY_US}
 
@@ -25,9 +25,9 @@ class Duration(NamedTuple):
     us: int
 
 
-def read_duration(text: str, dialect: re.Pattern[str]) -> Duration | None:
-    """Returns the duration that a text is in one of this module's dialects, or None."""
-    if (match := dialect.fullmatch(text)) is None:
+def read_duration(text: str, form: re.Pattern[str]) -> Duration | None:
+    """Returns the duration that a text is in one of this module's forms, or None."""
+    if (match := form.fullmatch(text)) is None:
         return None
     number, unit = int(match[1] or 0), match[2] or "s"
     return Duration(number, unit, number * _LENGTHS_US[unit])

@@ -1,12 +1,16 @@
-"""Reads a value from a text that states no type: a number, a boolean, JSON or the text itself."""
+"""Reads a value from a text that states no type: a number, a boolean, JSON or the text itself.
+
+Its numbers are those that programs print. ``numerals`` has the spellings of people.
+"""
 
 import json
-from typing import Final
+import re
+from typing import Final, NamedTuple
 
-from twinledger.core.inputs.numbers import JSON, LOGGER, Dialect, read_number
 from twinledger.core.ledger import json_form
 from twinledger.core.ledger.canonical import CanonicalValue
 from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.patterns import lazy_pattern
 
 BOOLEANS: Final = {
     **dict.fromkeys(("true", "wahr", "vrai", "verdadero"), True),
@@ -15,7 +19,42 @@ BOOLEANS: Final = {
 """As programs and spreadsheets write them. Words such as on and yes stay texts."""
 
 
-def read_value(text: str, numbers: Dialect = JSON) -> CanonicalValue:
+class NumberSyntax(NamedTuple):
+    """The texts that a source means as an int, and those that it means as a double."""
+
+    whole: re.Pattern[str]
+    real: re.Pattern[str]
+
+
+JSON_NUMBERS: Final = NumberSyntax(
+    lazy_pattern(r"-?(0|[1-9][0-9]{0,639})"),
+    lazy_pattern(r"(?a)-?(0|[1-9]\d*)(?=[.eE])(\.\d+)?([eE][+-]?\d+)?"),
+)
+"""For a property on the command line, where +49 and 0071 are texts."""
+LOGGER_NUMBERS: Final = NumberSyntax(
+    lazy_pattern(r"[+-]?[0-9]{1,19}"),
+    lazy_pattern(r"(?ai)[+-]?(?!\d+\Z)((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)"),
+)
+"""For a sample on the command line or in a plain file: also +5, 007, .5 and nan."""
+PAYLOAD_NUMBERS: Final = NumberSyntax(
+    lazy_pattern(r"[+-]?(0|[1-9][0-9]{0,639})"), lazy_pattern(r"(?s)(?![+-]?[1-9][0-9]*\Z).+")
+)
+"""For a device's bare payload. Nobody watches it, so even 1_000 is a number, and then in doubt."""
+ONLY_DOUBLES: Final = NumberSyntax(lazy_pattern(r"(?!)"), lazy_pattern(r"(?s).+"))
+"""For a text that is declared to hold a measurement."""
+
+
+def read_number(text: str, syntax: NumberSyntax) -> int | float | None:
+    """Returns the number that a text is, or None. It may be too long to store, or not finite."""
+    if syntax.whole.fullmatch(text):
+        return int(text)
+    try:
+        return float(text) if syntax.real.fullmatch(text) else None
+    except ValueError:
+        return None
+
+
+def read_value(text: str, numbers: NumberSyntax = JSON_NUMBERS) -> CanonicalValue:
     """Returns the number or the JSON that a text is, and otherwise the text itself.
 
     Raises:
@@ -35,7 +74,7 @@ def read_sample(text: str, *, as_text: bool = False) -> CanonicalValue:
     """
     if not text:
         raise LedgerError(Code.BAD_VALUE, "the value is missing")
-    return text if as_text else read_value(text, LOGGER)
+    return text if as_text else read_value(text, LOGGER_NUMBERS)
 
 
 def is_json(text: str) -> bool:

@@ -4,10 +4,9 @@ A *wall time* is what the zone's clocks show, in microseconds since they showed 
 """
 
 import re
-from collections.abc import Callable
-from datetime import date, datetime, timedelta, timezone, tzinfo
+from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
 from functools import cache
-from typing import Final, NamedTuple
+from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from twinledger.core.inputs.times import MICROSECOND, microseconds
@@ -16,6 +15,7 @@ from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.core.ledger.untrusted import excerpt
 
+_ISO_OFFSET: Final = re.compile(r"UTC|Z|[+-]\d\d(:?\d\d)?")
 _OFFSET_PARTS: Final = re.compile(r"(?ai)(?:utc|gmt)? ?([+-])(\d\d?)(?::?([0-5]\d))?")
 _NAMED_OFFSETS: Final = {"z": 0, "utc": 0, "gmt": 0, "cet": 1, "mez": 1, "cest": 2, "mesz": 2}
 _KNOWN_US: Final = (-700_000 * DAY_US, 2_900_000 * DAY_US)
@@ -28,32 +28,38 @@ def zone_names() -> frozenset[str]:
     return frozenset(available_timezones() - {"localtime"})  # that would be the server's
 
 
-class Dialect(NamedTuple):
-    """The texts that a source may mean as fixed offsets, and the names that it may look up."""
+def read_zone_name(name: str) -> tzinfo | None:
+    """Returns the zone of `UTC` or of an IANA name, or None.
 
-    offsets: re.Pattern[str]
-    takes_name: Callable[[str], bool]
-
-
-QUERY: Final = Dialect(re.compile(r"UTC|Z|[+-]\d\d(:?\d\d)?"), lambda name: name in zone_names())
-TABLE: Final = Dialect(
-    re.compile(r"(?i)(?!cet$).+"),  # CET is an offset after a time, but a zone with summer time
-    # "localtime" would give a saved mapping other times on another machine.
-    lambda name: name.rpartition("/")[2].lower() != "localtime",
-)
-DEVICE: Final = Dialect(re.compile(r"UTC|[+-][01]\d:\d\d"), lambda _: True)
-PROFILE: Final = Dialect(re.compile("UTC"), TABLE.takes_name)
-"""A fixed offset that is set once would be wrong for half of each year."""
-
-
-def read_zone(name: str, dialect: Dialect) -> tzinfo | None:
-    """Returns the zone of an IANA name or of an offset, or None."""
-    if dialect.offsets.fullmatch(name) and (ahead_us := parse_offset(name)) is not None:
-        return timezone(ahead_us * MICROSECOND)
+    It is for a setting that is made once, where a fixed offset would be wrong for half of the year.
+    """
+    if name == "UTC":
+        return UTC
+    if name.rpartition("/")[2].lower() == "localtime":  # it differs from machine to machine
+        return None
     try:
-        return ZoneInfo(name) if dialect.takes_name(name) else None
+        return ZoneInfo(name)
     except ZoneInfoNotFoundError, ValueError, OSError, RecursionError:  # one import for each /
         return None
+
+
+def read_zone(text: str) -> tzinfo | None:
+    """Returns the zone of an offset in ISO 8601 or of a name, or None."""
+    if _ISO_OFFSET.fullmatch(text):
+        return _fixed_zone(text)
+    return read_zone_name(text)
+
+
+def read_table_zone(text: str) -> tzinfo | None:
+    """Like `read_zone`, but also takes the offsets that tables have, such as UTC+1 and MEZ."""
+    if text.lower() == "cet":  # after a time it is an offset, but as a zone it has summer time
+        return read_zone_name(text)
+    return _fixed_zone(text) or read_zone_name(text)
+
+
+def _fixed_zone(offset: str) -> tzinfo | None:
+    ahead_us = parse_offset(offset)
+    return None if ahead_us is None else timezone(ahead_us * MICROSECOND)
 
 
 def parse_offset(text: str) -> int | None:
@@ -63,12 +69,17 @@ def parse_offset(text: str) -> int | None:
     if not (match := _OFFSET_PARTS.fullmatch(text)):
         return None
     ahead_us = int(match[2]) * HOUR_US + int(match[3] or 0) * 60 * SECOND_US
-    return None if ahead_us >= DAY_US else -ahead_us if match[1] == "-" else ahead_us
+    if ahead_us >= DAY_US:
+        return None
+    return -ahead_us if match[1] == "-" else ahead_us
 
 
 def zone_named(name: str) -> tzinfo:
     """Returns the zone that a query names, or raises BAD_REQUEST."""
-    if (zone := read_zone(name, QUERY)) is None:
+    # The name may be a stranger's, so only a listed one is looked up on the disk.
+    is_known = _ISO_OFFSET.fullmatch(name) or name in zone_names()
+    zone = read_zone(name) if is_known else None
+    if zone is None:
         hint = "; in a URL write + as %2B" if name.startswith(" ") else ""
         detail = f"{excerpt(name)} is not a time zone like Europe/Berlin, UTC or +05:30{hint}"
         raise LedgerError(Code.BAD_REQUEST, detail)

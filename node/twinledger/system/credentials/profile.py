@@ -120,7 +120,7 @@ class Profile:
     @property
     def time_zone(self) -> tzinfo | None:
         """The zone that `zone` names, if any."""
-        return zones.read_zone(self.zone, zones.PROFILE) if self.zone else None
+        return zones.read_zone_name(self.zone) if self.zone else None
 
     def for_others(self) -> "Profile":
         """Returns the chain and its nodes, without what this profile's user has chosen."""
@@ -216,7 +216,7 @@ def _read(content: dict[str, Any], folder: Path) -> Profile:
 
 
 def _zone(content: Any) -> str:
-    if not isinstance(content, str) or zones.read_zone(content, zones.PROFILE) is None:
+    if not isinstance(content, str) or zones.read_zone_name(content) is None:
         raise ValueError(f'zone must be an IANA name such as "Europe/Berlin", not {content!r}')
     return content
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from twinledger.bulk.importing.samples.classifying import Dialect, classify
+from twinledger.bulk.importing.samples.classifying import FileKind, classify
 from twinledger.client.reading.series.corrected_hours import FormerSamples, sample_identity
 
 REPLACED, WITHDRAWN = 8, 9
@@ -12,9 +12,9 @@ FORMER = FormerSamples(
 )
 
 
-def verdicts(file, ledger, *, corrects=False, may_undo=False, **options):
-    given = [0] * len(file), file, [(0, each) for each in ledger], FORMER, Dialect(float, **options)
-    lacking, clashes = classify(*given, corrects=corrects, may_undo=may_undo)
+def verdicts(file, ledger, kind=FileKind.SERIES, *, corrects=False, may_undo=False):
+    given = [0] * len(file), file, [(0, each) for each in ledger], FORMER, kind
+    lacking, clashes = classify(*given, identity=float, corrects=corrects, may_undo=may_undo)
     return " ".join(clashes[it][0].name.lower() if it in clashes else "new" for it in lacking)
 
 
@@ -28,11 +28,20 @@ def verdicts(file, ledger, *, corrects=False, may_undo=False, **options):
         ([1, 3], [2], "corrects", "differs differs", "unclear unclear"),
         ([REPLACED], [2], "corrects", "undoes", "undoes"),
         ([REPLACED], [2], "may_undo", "undoes", "differs"),
-        ([WITHDRAWN], [], "replaced_may_return", "withdrawn", "withdrawn"),
-        ([REPLACED, 2], [2], "replaced_may_return", "replaced", "new"),
-        ([1, 2], [1], "one_value_a_time", "new", "in_file"),
-        ([1, 2], [1, 1], "surplus_conflicts", "new", "differs"),
     ],
 )
 def test_each_option_changes_only_its_own_case(file, ledger, option, without, with_it):
     assert (verdicts(file, ledger), verdicts(file, ledger, **{option: True})) == (without, with_it)
+
+
+@pytest.mark.parametrize(
+    ("file", "ledger", "of_table", "of_series", "of_export"),
+    [
+        ([WITHDRAWN], [], "withdrawn", "withdrawn", "withdrawn"),
+        ([REPLACED, 2], [2], "in_file", "replaced", "new"),
+        ([1, 2], [1], "in_file", "new", "new"),
+        ([1, 2], [1, 1], "differs", "differs", "differs"),
+    ],
+)
+def test_the_kind_of_file_decides_on_a_second_value(file, ledger, of_table, of_series, of_export):
+    assert [verdicts(file, ledger, kind) for kind in FileKind] == [of_table, of_series, of_export]

@@ -8,7 +8,7 @@ from tests.support.ledger.refusals import refused
 from twinledger.bulk.tables.mapping import TableMapping
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source
 from twinledger.client import Code, LedgerError, PropertyValue, Timestamp
-from twinledger.core.inputs.series_file import sample_lines
+from twinledger.core.inputs.cells import sample_lines
 
 EIGHT_US = 1_803_888_000_000_000
 """2027-03-01T08:00Z."""

@@ -1,31 +1,25 @@
 """Decides which samples of a file are new, are there already, correct one, or conflict. It is pure.
 
-The import and `twin record` both ask here, each in its `Dialect`, and only word the answer.
+The import and `twin record` both ask here, and only word the answer.
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from enum import Enum, auto
-from typing import Any, NamedTuple
+from typing import Any
 
 from twinledger.client.reading.series.corrected_hours import FormerSamples, sample_identity
 
 
-class Dialect(NamedTuple):
-    """The released differences between the commands that record a file.
+class FileKind(Enum):
+    """Where a file comes from, which decides whether a time may have two values in it."""
 
-    Attributes:
-        identity: Returns what equal values share.
-        one_value_a_time: Whether two values for one time in the file itself conflict.
-        surplus_conflicts: Whether a value that is recorded more often than the file has it stands
-            against the file's other values of that time.
-        replaced_may_return: Whether a replaced value is new if the file has its replacement too.
-    """
-
-    identity: Callable[[Any], Hashable]
-    one_value_a_time: bool = False
-    surplus_conflicts: bool = False
-    replaced_may_return: bool = False
+    TABLE = auto()
+    """Another program wrote it. Two values for one time conflict."""
+    SERIES = auto()
+    """It has one series, and may have been read from a ledger. A replaced value conflicts."""
+    EXPORT = auto()
+    """A ledger held all of its samples at once, also a replaced value beside its replacement."""
 
 
 class Clash(Enum):
@@ -50,8 +44,9 @@ def classify(
     values: Sequence[Any],
     recorded: Iterable[tuple[int, Any]],
     former: FormerSamples,
-    dialect: Dialect,
+    kind: FileKind,
     *,
+    identity: Callable[[Any], Hashable],
     corrects: bool,
     may_undo: bool,
 ) -> tuple[list[int], dict[int, tuple[Clash, list[Any]]]]:
@@ -59,12 +54,14 @@ def classify(
 
     Each recorded sample stands for one of the file, so a resumed file with two values for a time
     meets no conflict. An old file would undo corrections, which it does only if it `may_undo`.
+    `identity` returns what equal values share.
     """
-    lacking, others = _unmatched(times_us, values, recorded, dialect)
-    counts = Counter(times_us[each] for each in lacking if times_us[each] in others)
+    lacking, others = _unmatched(times_us, values, recorded, identity)
+    counts = Counter(times_us[index] for index in lacking if times_us[index] in others)
     in_file = defaultdict[int, list[int]](list)
-    for index, time_us in enumerate(times_us if dialect.one_value_a_time else ()):
-        in_file[time_us].append(index)
+    if kind is FileKind.TABLE:
+        for index, time_us in enumerate(times_us):
+            in_file[time_us].append(index)
     clashes = {}
     for index in lacking:
         time_us = times_us[index]
@@ -75,10 +72,13 @@ def classify(
             undoes = sample in former.every and not may_undo
             clashes[index] = Clash.UNDOES if undoes else clash, against
         elif len(alike := in_file.get(time_us, ())) > 1:
-            clashes[index] = Clash.IN_FILE, [next(values[it] for it in alike if it != index)]
+            clashes[index] = (
+                Clash.IN_FILE,
+                [next(values[other] for other in alike if other != index)],
+            )
         elif sample in former.withdrawn:
             clashes[index] = Clash.WITHDRAWN, []
-        elif sample in former.every and not dialect.replaced_may_return:
+        elif sample in former.every and kind is not FileKind.EXPORT:
             clashes[index] = Clash.REPLACED, []
     return lacking, clashes
 
@@ -87,21 +87,20 @@ def _unmatched(
     times_us: Sequence[int],
     values: Sequence[Any],
     recorded: Iterable[tuple[int, Any]],
-    dialect: Dialect,
+    identity: Callable[[Any], Hashable],
 ) -> tuple[list[int], dict[int, list[Any]]]:
     """Returns the indexes that only the file has, and by time what only the ledger has."""
-    known = [((time_us, dialect.identity(value)), value) for time_us, value in recorded]
-    keys = [*zip(times_us, map(dialect.identity, values), strict=True)]
+    known = [((time_us, identity(value)), value) for time_us, value in recorded]
+    keys = [*zip(times_us, map(identity, values), strict=True)]
     left, lacking = Counter(key for key, _ in known), []
     for index, key in enumerate(keys):
         if left.get(key):
             left[key] -= 1
         else:
             lacking.append(index)
-    excused = set(keys if lacking and known and not dialect.surplus_conflicts else ())
     others = defaultdict[int, list[Any]](list)
     for key, value in known if lacking else ():
-        if left[key] and key not in excused:
+        if left[key]:
             left[key] -= 1
             others[key[0]].append(value)
     return lacking, others

@@ -21,7 +21,7 @@ from twinledger.bulk.importing.lookups import whole
 from twinledger.bulk.importing.naming import rename_advice
 from twinledger.bulk.importing.plan import TWO_READINGS, OnConflict
 from twinledger.bulk.importing.routes import PRESENT
-from twinledger.bulk.importing.samples.classifying import Clash, Dialect, classify
+from twinledger.bulk.importing.samples.classifying import Clash, FileKind, classify
 from twinledger.bulk.importing.samples.recorded_hours import (
     Recorded,
     RecordedHours,
@@ -85,8 +85,6 @@ _CAUSES: Final = {
     Clash.IN_FILE: TWO_READINGS,
     Clash.WITHDRAWN: "the sample was withdrawn by a correction",
 }
-_OF_EXPORTS: Final = Dialect(identity, surplus_conflicts=True, replaced_may_return=True)
-_OF_TABLES: Final = _OF_EXPORTS._replace(one_value_a_time=True)
 
 
 class SampleComparison:
@@ -368,9 +366,11 @@ class SampleComparison:
         if begins_alike and not may_clash:
             self._comparison.present["samples"] += count
             return Hour._make([column[count:] for column in hour]) if count else hour
-        dialect = _OF_EXPORTS if series.is_from_ledger else _OF_TABLES
+        kind = FileKind.EXPORT if series.is_from_ledger else FileKind.TABLE
         terms = {"corrects": self._corrects, "may_undo": self._may_undo}
-        lacking, clashes = classify(hour.times_us, hour.values, recorded, former, dialect, **terms)
+        lacking, clashes = classify(
+            hour.times_us, hour.values, recorded, former, kind, identity=identity, **terms
+        )
         self._comparison.present["samples"] += len(hour.lines) - len(lacking)
         left_out = set[int]()
         for _, group in groupby(clashes, hour.times_us.__getitem__):

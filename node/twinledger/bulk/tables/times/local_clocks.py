@@ -21,7 +21,7 @@ from twinledger.core.inputs.cells import written
 from twinledger.core.inputs.dates import clock_in, looks_like_time
 from twinledger.core.inputs.findings import Weight
 from twinledger.core.inputs.times import Time
-from twinledger.core.inputs.zones import TABLE, parse_offset, read_zone
+from twinledger.core.inputs.zones import parse_offset, read_table_zone
 from twinledger.core.ledger.limits import DAY_US
 
 
@@ -109,7 +109,7 @@ class LocalClocks:
             return Time(time.clock_us, self._offset_named(name, time.clock_us // DAY_US))
         if self.is_known and name == self.zone.name:
             return time
-        offsets = set(Zone(name).offsets(time.clock_us)) if read_zone(name, TABLE) else set()
+        offsets = set(Zone(name).offsets(time.clock_us)) if read_table_zone(name) else set()
         (offset_us,) = offsets  # a time that is skipped or repeated has two
         return Time(time.clock_us, offset_us)
 

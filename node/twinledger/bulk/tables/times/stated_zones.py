@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from twinledger.core.inputs.zones import TABLE, parse_offset, read_zone
+from twinledger.core.inputs.zones import parse_offset, read_table_zone
 from twinledger.core.ledger.patterns import lazy_pattern
 
 ABBREVIATIONS: Final = {
@@ -92,4 +92,4 @@ def _statement(match: re.Match[str] | None, source: str) -> Statement | None:
     if match["short"]:
         return Statement(f"UTC{ABBREVIATIONS[match['short']][0]}", source, is_sure=False)
     name = match["region"] or match[match.lastgroup or 0].upper().replace("MEZ", "CET")
-    return Statement(name, source, is_sure=True) if read_zone(name, TABLE) else None
+    return Statement(name, source, is_sure=True) if read_table_zone(name) else None

@@ -10,7 +10,7 @@ from typing import Final
 from twinledger.bulk.tables.table import quoted
 from twinledger.core.inputs.dates import CALENDAR_US
 from twinledger.core.inputs.times import MICROSECOND, WALL_EPOCH
-from twinledger.core.inputs.zones import TABLE, instants, read_zone
+from twinledger.core.inputs.zones import instants, read_table_zone
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.limits import DAY_US, HOUR_US
 
@@ -26,7 +26,7 @@ class Zone:
 
     def __init__(self, name: str) -> None:
         """Takes a name such as Europe/Berlin or +01:00, or raises BAD_REQUEST."""
-        if (zone := read_zone(name, TABLE)) is None:
+        if (zone := read_table_zone(name)) is None:
             detail = f"--zone takes a zone such as Europe/Berlin or +01:00, not {quoted(name)}"
             raise LedgerError(Code.BAD_REQUEST, detail)
         self.name, self._zone = name, zone

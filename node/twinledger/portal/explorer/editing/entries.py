@@ -10,10 +10,9 @@ from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.core.inputs.fitting import NUMERIC, Target
-from twinledger.core.inputs.numbers import DOUBLES, read_number
 from twinledger.core.inputs.numerals import ANY_UNIT, numeral_of
 from twinledger.core.inputs.times import iso_time
-from twinledger.core.inputs.values import json_value
+from twinledger.core.inputs.values import ONLY_DOUBLES, json_value, read_number
 from twinledger.core.inputs.zones import instants, zone_name
 from twinledger.core.ledger import json_form
 from twinledger.core.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
@@ -199,7 +198,7 @@ def _parsed(shape: Shape, path: str, text: str, locale: Locale) -> CanonicalValu
 def _measure(text: str, shape: Shape, locale: Locale) -> tuple[CanonicalValue, str]:
     """Returns a number as the viewer's language writes it, and the unit that follows it."""
     numeral, is_whole = numeral_of(text, ANY_UNIT), shape.kind in ("integer", "long")
-    if not math.isfinite(read_number(text, DOUBLES) or 0):
+    if not math.isfinite(read_number(text, ONLY_DOUBLES) or 0):
         raise _UnreadableError("is too large, or not a number", Code.NOT_FINITE)
     if numeral is None or (numeral.unit and not shape.unit):
         raise _UnreadableError("is not a number like 12.5, without a unit", shape.misfit)
