@@ -156,7 +156,7 @@ def connect_sync({_parameters(function)}) -> AbstractContextManager[{ledger}]:
             return None
         name = annotation.id
         home = user.imported[name][0] if name in user.imported else user.name
-        if not home.startswith("twinledger.client."):
+        if not home.startswith(("twinledger.client.", "twinledger.bulk.")):
             return None
         module = Module(self._root, home)
         definition = module.definition(name)

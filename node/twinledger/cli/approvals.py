@@ -11,8 +11,9 @@ import click
 
 from twinledger.cli.conditions import Inspection, inspection_of, print_inspection
 from twinledger.cli.mirror.options import Files, files_options
-from twinledger.cli.rules.reading import print_following, print_text_and_needs
+from twinledger.cli.rules.reading import following_lines, text_and_needs_lines
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import narrate
 from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.asking.rendering import party_text, print_operations, print_preview
 from twinledger.cli.shell.connection import Connection, connection_options
@@ -257,10 +258,10 @@ def _print_rules(
         for rule in [unprinted.pop(it) for it in versions if it in unprinted]:
             click.echo()
             if brief and each.HasField("transfer_twin"):
-                print_following(rule)
+                narrate(following_lines(rule))
             else:
                 click.echo(f"{rule.id}:")
-                print_text_and_needs(rule)
+                narrate(text_and_needs_lines(rule))
 
 
 def _print_approval(

@@ -4,11 +4,12 @@ import json
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any
 
 import click
 
 from twinledger.cli.content.arguments import checked_readers
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask
 from twinledger.cli.shell.connection import (
     Connection,
@@ -18,44 +19,34 @@ from twinledger.cli.shell.connection import (
     writing_options,
 )
 from twinledger.cli.shell.consent import rules_consent_option
-from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
+from twinledger.cli.shell.dry_runs import dry_run_option, submit_or_simulate, write_answer
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, FilesArgument
 from twinledger.cli.shell.output import (
-    print_answer,
-    print_fields,
-    print_json,
-    print_table,
+    fields_text,
+    table_text,
     time_text,
-    wants_json,
-    warnings_json,
 )
-from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.client import AddedModels, InvalidDocuments, Ledger, operations, proofs
-from twinledger.client.dtdl.parser import DOCUMENT_BYTES_MAX, parse
-from twinledger.client.dtdl.problems import PROBLEMS_MAX, Problem
-from twinledger.client.dtdl.python_source import FIRST_LINE, python_source
-from twinledger.client.internal.writing import (
-    audience,
-    making_private,
-    read_documents,
-    read_models,
-    registrations,
-    writer_of,
+from twinledger.cli.shell.proving import proof_options, prove_to_file
+from twinledger.client import (
+    AddedModels,
+    InvalidDocuments,
+    Ledger,
+    ModelRecord,
+    offline,
+    operations,
+    proofs,
 )
-from twinledger.core.inputs.findings import findings
+from twinledger.client.internal.writing import audience
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.untrusted import printable
 from twinledger.core.proofs.wording.phrases import plural
 from twinledger.core.twins.models.describing import Part, label, parts_by_path
 from twinledger.core.twins.models.records import CHECKED_PREFIX
 from twinledger.system.files import paths, platform
-from twinledger.system.files.text import plain_text
 from twinledger.system.files.user_files import (
     errors_naming,
     is_model_file,
-    read_file,
-    replace_file,
     write_new_file,
 )
 from twinledger.system.warning import warn
@@ -91,35 +82,29 @@ twinledger model check ontology/ --json
 """,
 )
 @_FILES
-def check(paths: tuple[Path, ...]) -> None:
+def check(paths: tuple[Path, ...]) -> Answer:
     """Checks that files are valid DTDL and that a ledger can hold their models.
 
     A folder stands for the DTDL in all .json and .jsonld files below it, except hidden ones. Needs
     no network, so give the files of the models that yours extend or have as components too. Exits
     1 if there are problems.
     """
-    texts, skipped = read_documents(paths)
-    warn(findings("FILES_SKIPPED", skipped))
-    parsed = parse(texts)
-    ids = [each.id for each in parsed.models]
-    if parsed.problems:
-        _exit_with_problems(parsed.problems)
-    warn(findings("MODEL_INCOMPLETE", [*parsed.omissions, *parsed.protocol_1_omissions]))
-    print_answer(
-        {"models": ids, "problems": [], **warnings_json([])},
-        "\n".join([*ids, f"{plural(len(ids), 'model')}, no problems."]),
-    )
+    try:
+        checked = offline.check_models(*paths)
+    except InvalidDocuments as invalid:
+        return _problems_answer(invalid)
+    warn(checked.omissions)
+    ids = [definition.id for definition in checked.models]
+    lines = [*ids, f"{plural(len(ids), 'model')}, no problems."]
+    return Answer({"models": ids, "problems": []}, lines)
 
 
-def _exit_with_problems(problems: Sequence[Problem]) -> NoReturn:
-    """Prints the problems of documents and exits with 1."""
-    if wants_json():
-        print_json({"models": [], "problems": list(problems)})
-    else:
-        more = "; there may be more" if len(problems) == PROBLEMS_MAX else ""
-        count = plural(len(problems), "problem")
-        click.echo("\n".join([*map(str, problems), f"{count}{more}."]))
-    click.get_current_context().exit(1)
+def _problems_answer(invalid: InvalidDocuments) -> Answer:
+    """Returns the problems of documents, with the exit code 1."""
+    count = plural(len(invalid.problems), "problem")
+    total = f"{count}; there may be more." if invalid.may_have_more else f"{count}."
+    record = {"models": [], "problems": invalid.problems}
+    return Answer(record, [*map(str, invalid.problems), total], exit_code=1, is_bare=True)
 
 
 _MODEL = click.argument("model_id", metavar="ID")
@@ -135,7 +120,7 @@ twinledger model add ontology/ --devnet D --as maker/admin
 @_FILES
 @click.option("--dry-run", is_flag=True, help="Change nothing; check the files against the ledger.")
 @writing_options
-def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> None:
+def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> Answer:
     """Registers the models of DTDL files, for ever.
 
     A folder stands for the DTDL in all .json and .jsonld files below it, except hidden ones. They
@@ -145,8 +130,7 @@ def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> None:
 
     async def work(ledger: Ledger) -> AddedModels:
         if asking_terms():
-            writer = writer_of(ledger)
-            parts = await registrations(writer, await read_models(writer.reads, paths, None), None)
+            parts = await ledger.models.prepare_addition(*paths)
             if len(parts) > 1:
                 refuse_to_ask(f"the models need {len(parts)} transactions")
             await ask(ledger, parts[0] if parts else ())
@@ -155,63 +139,58 @@ def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> None:
     try:
         outcome = connection.run_up_to_date(work)
     except InvalidDocuments as invalid:
-        _exit_with_problems(invalid.problems)
-    if wants_json():
-        print_json(outcome)
-        return
-    for model_id in outcome.added:
-        click.echo(model_id)
+        return _problems_answer(invalid)
+    return Answer(outcome, _added_lines(outcome, dry_run=dry_run), is_bare=True)
+
+
+def _added_lines(outcome: AddedModels, *, dry_run: bool) -> Iterator[str]:
+    yield from outcome.added
+    count = plural(len(outcome.added), "model")
     if dry_run:
-        count = plural(len(outcome.added), "model")
-        click.echo(f"Would register {count}. Nothing was changed.")
+        yield f"Would register {count}. Nothing was changed."
     elif outcome.added:
-        transactions = plural(len(outcome.receipts), "transaction")
-        click.echo(f"Registered {plural(len(outcome.added), 'model')} in {transactions}.")
+        yield f"Registered {count} in {plural(len(outcome.receipts), 'transaction')}."
     if outcome.unchanged or not outcome.added:
         unchanged = plural(len(outcome.unchanged), "model was", "models were")
-        click.echo(f"{unchanged} registered already, with the same content.")
+        yield f"{unchanged} registered already, with the same content."
 
 
 @model.command("list", example="twinledger model list --prefix dtmi:maker: --devnet D")
 @_PREFIX
 @connection_options
-def list_models(prefix: str, connection: Connection) -> None:
+def list_models(prefix: str, connection: Connection) -> Answer:
     """Lists the registered models in the order of their ids."""
     records = connection.collect(lambda ledger: ledger.models.list(prefix=prefix))
-    if wants_json():
-        print_json({"models": records})
-        return
-    print_table(
-        ("MODEL", "BY", "BLOCK TIME", "NAME"),
-        [
-            (
-                each.model.id,
-                ",".join(each.origin.authors),
-                time_text(each.origin.block_time_us),
-                label(each.model.labels.display_name) or None,
-            )
-            for each in records
-        ],
-    )
+    rows = [
+        (
+            record.model.id,
+            ",".join(record.origin.authors),
+            time_text(record.origin.block_time_us),
+            label(record.model.labels.display_name) or None,
+        )
+        for record in records
+    ]
+    return Answer({"models": records}, table_text(("MODEL", "BY", "BLOCK TIME", "NAME"), rows))
 
 
 @model.command(example="twinledger model show 'dtmi:maker:Pump;1' --devnet D")
 @_MODEL
 @connection_options
-def show(model_id: str, connection: Connection) -> None:
+def show(model_id: str, connection: Connection) -> Answer:
     """Shows all that a twin of a model can have, with what is inherited and in components.
 
     Put the id in quotes, or the shell ends the command at its semicolon. With --json it prints the
     whole definitions: the model's last, after those that it needs.
     """
     records = connection.run(lambda ledger: ledger.models.resolve(model_id))
-    if wants_json():
-        print_json({"models": list(records.values())})
-        return
-    model_id = next(reversed(records))  # it may have been a short name
+    return Answer({"models": list(records.values())}, _model_lines(records))
+
+
+def _model_lines(records: dict[str, ModelRecord]) -> Iterator[str]:
+    model_id = next(reversed(records))  # the user may have typed a short name
     definition, origin = records[model_id].model, records[model_id].origin
     authors = printable(",".join(origin.authors))
-    print_fields(
+    yield fields_text(
         [
             ("model", definition.id),
             ("name", label(definition.labels.display_name) or None),
@@ -221,9 +200,9 @@ def show(model_id: str, connection: Connection) -> None:
         ]
     )
     if parts := parts_by_path(model_id, records).values():
-        click.echo()
+        yield ""
         columns = ("PATH", "KIND", "UNIT", "WRITABLE", "FROM", "TYPE")
-        print_table(columns, [_row(each, model_id) for each in parts])
+        yield table_text(columns, [_row(part, model_id) for part in parts])
 
 
 def _row(part: Part, model_id: str) -> tuple[str | None, ...]:
@@ -254,7 +233,7 @@ twinledger model export --prefix dtmi:maker: --out ontology --devnet D
 @connection_options
 def export(
     model_ids: tuple[str, ...], prefix: str | None, out: Path | None, connection: Connection
-) -> None:
+) -> Answer | None:
     """Writes models as DTDL that registers as the same models, with all that they build on.
 
     Without ids or a prefix it writes every model. Comments and whatever else the ledger does not
@@ -264,36 +243,22 @@ def export(
         _require_unused(out)
     documents = connection.run(lambda ledger: ledger.models.export(*model_ids, prefix=prefix))
     if out is None:
-        click.echo(_one_document(documents, ensure_ascii=True), nl=False)
-        return
+        # The answer is the DTDL itself, with or without --json.
+        click.echo(offline.dtdl_text(documents, ensure_ascii=True), nl=False)
+        return None
     if is_model_file(out.name):
-        write_new_file(out, _one_document(documents, ensure_ascii=False).encode())
+        write_new_file(out, offline.dtdl_text(documents).encode())
     else:
         _write_folder(out, documents)
-    print_answer(
-        {"models": [each["@id"] for each in documents], "out": out},
-        f"Wrote {plural(len(documents), 'model')} to {printable(str(out))}.",
-    )
+    record = {"models": [document["@id"] for document in documents], "out": out}
+    text = f"Wrote {plural(len(documents), 'model')} to {printable(str(out))}."
+    return Answer(record, text, is_bare=True)
 
 
 def _require_unused(out: Path) -> None:
     with errors_naming(out):
         if out.exists() and (is_model_file(out.name) or not out.is_dir() or any(out.iterdir())):
             raise LedgerError(Code.BAD_REQUEST, f"{out} exists already; give --out a new name")
-
-
-def _one_document(documents: list[dict[str, Any]], *, ensure_ascii: bool) -> str:
-    """Returns a list of interfaces; on one line each if it would be too large to read again."""
-    text = json.dumps(documents, indent=2, ensure_ascii=ensure_ascii) + "\n"
-    if len(text.encode()) > DOCUMENT_BYTES_MAX:
-        lines = (
-            json.dumps(it, separators=(",", ":"), ensure_ascii=ensure_ascii) for it in documents
-        )
-        text = "[\n" + ",\n".join(lines) + "\n]\n"
-    if len(text.encode()) > DOCUMENT_BYTES_MAX:
-        limit = f"the {DOCUMENT_BYTES_MAX:,} bytes that one DTDL file may have"
-        raise LedgerError(Code.BAD_REQUEST, f"the models exceed {limit}; give --out a folder")
-    return text
 
 
 def _write_folder(folder: Path, documents: list[dict[str, Any]]) -> None:
@@ -319,62 +284,48 @@ twinledger model generate 'dtmi:maker:Pump;1' --out plant.py --devnet D
 @click.option("--out", type=FILE, required=True, help="The .py file to write.")
 @click.option("--check", is_flag=True, help="Write nothing; exit 1 if that file is out of date.")
 @ledger_options
-def generate(sources: tuple[str, ...], out: Path, check: bool, **ledger: Any) -> None:
+def generate(sources: tuple[str, ...], out: Path, check: bool, **ledger: Any) -> Answer:
     """Writes Python classes for models, with which mypy and pyright check a program's values.
 
     Give DTDL files or folders, which needs no network, or the ids of registered models, or both.
     The classes are for the calls of `ledger.typed`. It replaces only a file that it generated.
     """
-    previous = _generated_text(out)
-    models = _models_of(sources, ledger)
-    text = python_source(models)
-    answer = {"models": sorted(each.id for each in models), "out": out, "changed": text != previous}
-    name = printable(str(out))
-    if text == previous:
-        print_answer(answer, f"{name} is up to date.")
-    elif check:
-        state = "is missing" if previous is None else "is out of date"
-        print_answer(answer, f"{name} {state}. Run this command without --check.")
-        click.get_current_context().exit(1)
-    else:
-        replace_file(out.resolve(), text.encode())
-        print_answer(answer, f"Wrote the classes of {plural(len(models), 'model')} to {name}.")
-
-
-def _generated_text(out: Path) -> str | None:
-    """Returns the text of a generated file, whatever its line ends; None if there is no file."""
     if out.suffix != ".py" or not out.stem.isidentifier():
         raise click.UsageError("--out must be a file that Python can import, like plant.py")
-    with errors_naming(out, Code.BAD_REQUEST):
-        if not out.exists():
-            return None
-        content = plain_text(read_file(out, Code.BAD_REQUEST)) if out.is_file() else b""
-    text = content.decode(errors="replace").replace("\r\n", "\n")
-    if not text.startswith(FIRST_LINE):
-        raise LedgerError(Code.BAD_REQUEST, f"{out} was not generated; give --out another name")
-    return text
+    try:
+        models = _models_of(sources, ledger)
+    except InvalidDocuments as invalid:
+        return _problems_answer(invalid)
+    is_outdated = offline.write_classes(models, out, dry_run=check)
+    name = printable(str(out))
+    if not is_outdated:
+        text = f"{name} is up to date."
+    elif check:
+        state = "is out of date" if out.exists() else "is missing"
+        text = f"{name} {state}. Run this command without --check."
+    else:
+        text = f"Wrote the classes of {plural(len(models), 'model')} to {name}."
+    ids = sorted(definition.id for definition in models)
+    record = {"models": ids, "out": out, "changed": is_outdated}
+    return Answer(record, text, exit_code=int(check and is_outdated), is_bare=True)
 
 
 def _models_of(sources: Sequence[str], ledger_choice: Mapping[str, Any]) -> list[Model]:
     """Returns the models of files and of ids, with all that the registered ones build on."""
-    ids = [each for each in sources if each.startswith(CHECKED_PREFIX)]
+    ids = [source for source in sources if source.startswith(CHECKED_PREFIX)]
     registered: dict[str, Model] = {}
 
     async def resolve(ledger: Ledger) -> None:
         for model_id in ids:
             records = await ledger.models.resolve(model_id)
-            registered.update((key, each.model) for key, each in records.items())
+            registered.update((key, record.model) for key, record in records.items())
 
     if ids:
         Connection(find_target(**ledger_choice), _READ_SECONDS).run(resolve)
-    texts, skipped = read_documents([Path(each) for each in sources if each not in ids])
-    warn(findings("FILES_SKIPPED", skipped))
-    parsed = parse(texts, registered.values())
-    if parsed.problems:
-        _exit_with_problems(parsed.problems)
-    for each in parsed.models:
-        if registered.setdefault(each.id, each) != each:
-            raise LedgerError(Code.MODEL_EXISTS, f"{each.id}, whose file has other content")
+    files = [Path(source) for source in sources if source not in ids]
+    for parsed in offline.check_models(*files, registered=registered.values()).models:
+        if registered.setdefault(parsed.id, parsed) != parsed:
+            raise LedgerError(Code.MODEL_EXISTS, f"{parsed.id}, whose file has other content")
     if not registered:
         raise LedgerError(Code.BAD_REQUEST, "the files have no models")
     return [*registered.values()]
@@ -408,7 +359,7 @@ def private(
     end: bool,
     dry_run: bool,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Makes the series of your member's twins of a model private; without MODEL, lists those.
 
     It covers every version and subtype, and the twins that your member gets later. They take no
@@ -417,53 +368,46 @@ def private(
     if (end and (readers or keep)) or (model_id is None and (end or readers or keep)):
         raise click.UsageError("give a MODEL, with either --end or --for and --keep")
     if model_id is None:
-        _list_private(connection)
-        return
-    checked_readers(tuple(each for each in readers if each != "all"))
+        return _list_private(connection)
+    checked_readers(tuple(reader for reader in readers if reader != "all"))
 
-    async def work(ledger: Ledger) -> None:
+    async def work(ledger: Ledger) -> Answer:
         change = operations.set_private_model(model_id, ())
         note = "Its series that are not private by now take public samples again."
         if not end:
-            change = making_private(writer_of(ledger), model_id, readers, keep)
+            change = ledger.models.prepare_private(model_id, readers, keep=keep)
             named = audience(change.set_private_model.readers, change.set_private_model.keep_days)
             note = (
                 f"With its next sample, each series of these twins becomes private for {named}."
                 " Earlier samples, and series that are private already, stay as they are."
             )
-        print_result(await submit_or_simulate(ledger, [change], dry_run=dry_run), [], notes=[note])
+        result = await submit_or_simulate(ledger, [change], dry_run=dry_run)
+        return write_answer(result, notes=[note])
 
-    connection.run(work)
+    return connection.run(work)
 
 
-def _list_private(connection: Connection) -> None:
+def _list_private(connection: Connection) -> Answer:
     entries = connection.run(lambda ledger: ledger.models.private())
-    if wants_json():
-        print_json({"models": entries})
-        return
     rows = [
         (
-            it.model,
-            ", ".join(it.readers),
-            plural(it.keep_days, "day") if it.keep_days else "forever",
+            entry.model,
+            ", ".join(entry.readers),
+            plural(entry.keep_days, "day") if entry.keep_days else "forever",
         )
-        for it in entries
+        for entry in entries
     ]
-    print_table(("MODEL", "READERS", "KEPT"), rows)
+    return Answer({"models": entries}, table_text(("MODEL", "READERS", "KEPT"), rows))
 
 
 @model.command(example="twinledger model tree --devnet D")
 @_PREFIX
 @connection_options
-def tree(prefix: str, connection: Connection) -> None:
+def tree(prefix: str, connection: Connection) -> Answer:
     """Draws which models extend which. A model stands below each of its parents."""
     records = connection.collect(lambda ledger: ledger.models.list(prefix=prefix))
-    parents = {each.model.id: list(each.model.extends) for each in records}
-    if wants_json():
-        print_json({"extends": parents})
-        return
-    for line in tree_lines(parents):
-        click.echo(printable(line))
+    parents = {record.model.id: list(record.model.extends) for record in records}
+    return Answer({"extends": parents}, map(printable, tree_lines(parents)))
 
 
 def tree_lines(parents: Mapping[str, Sequence[str]]) -> Iterator[str]:
@@ -485,7 +429,7 @@ def tree_lines(parents: Mapping[str, Sequence[str]]) -> Iterator[str]:
             fork, line = ("└── ", "    ") if child == below[-1] else ("├── ", "│   ")
             yield from branch(child, indent + fork, indent + line)
 
-    for root in sorted(each for each in {*parents, *children} if not parents.get(each)):
+    for root in sorted(name for name in {*parents, *children} if not parents.get(name)):
         yield from branch(root, "", "")
 
 
@@ -494,7 +438,7 @@ def tree_lines(parents: Mapping[str, Sequence[str]]) -> Iterator[str]:
 )
 @_MODEL
 @proof_options
-def prove(model_id: str, head: Path | None, out: Path, connection: Connection) -> None:
+def prove(model_id: str, head: Path | None, out: Path, connection: Connection) -> Answer:
     """Writes a file that proves to anyone what a model says, with all that it builds on."""
     records = connection.run(lambda ledger: ledger.models.resolve(model_id))
-    write_proof(proofs.models(list(records)), head, out, connection)
+    return prove_to_file(proofs.models(list(records)), head, out, connection)

@@ -19,9 +19,10 @@ Read in this order:
 * ``delivery/``: many transactions, in order or at once.
 * ``content/``: private properties and files, which go to and come from their holders only.
 * ``correcting/``, ``approvals/`` and ``typed/``, one feature each.
-* ``governing/``: the checks before a proposal or a vote.
+* ``governing/``: proposals, votes and upgrades, with the checks before them.
 * ``blocking/``: the blocking client, generated from the asynchronous one.
-* ``dtdl/`` and ``rule_text/``: the readers of models and of rules.
+* ``dtdl/`` and ``rule_text/``: the readers of models and of rules. ``offline`` uses them
+  without a ledger.
 
 The public names are listed once, in ``__init__.pyi`` (``stubs``). ``internal/`` lists the further
 ones that twinledger's other parts use.

@@ -13,6 +13,7 @@ from twinledger.bulk.importing.plan import ImportResult as ImportResult
 from twinledger.bulk.questions import FileAmbiguous as FileAmbiguous
 from twinledger.bulk.questions import FileAnswer as FileAnswer
 from twinledger.bulk.questions import FileQuestion as FileQuestion
+from twinledger.client import offline as offline
 from twinledger.client import operations as operations
 from twinledger.client import proofs as proofs
 from twinledger.client import typed as typed
@@ -33,6 +34,12 @@ from twinledger.client.delivery.batcher import Batcher as Batcher
 from twinledger.client.delivery.recording import RecordingError as RecordingError
 from twinledger.client.delivery.recording import Unrecorded as Unrecorded
 from twinledger.client.delivery.window import TransactionResult as TransactionResult
+from twinledger.client.governing.allowances import MemberUse as MemberUse
+from twinledger.client.governing.review import Activation as Activation
+from twinledger.client.governing.review import Ballot as Ballot
+from twinledger.client.governing.review import ChangeReview as ChangeReview
+from twinledger.client.governing.review import NodeChange as NodeChange
+from twinledger.client.governing.upgrades import Readiness as Readiness
 from twinledger.client.ledger import Ledger as Ledger
 from twinledger.client.migrating import DoesNotFit as DoesNotFit
 from twinledger.client.migrating import Misfit as Misfit
@@ -108,6 +115,12 @@ from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnkn
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
 from twinledger.client.wire import PropertyValue as PropertyValue
 from twinledger.client.wire import Value as Value
+from twinledger.core.consortium.governance.changes import AdmitMember as AdmitMember
+from twinledger.core.consortium.governance.changes import ChangeProtocol as ChangeProtocol
+from twinledger.core.consortium.governance.changes import ChangeRules as ChangeRules
+from twinledger.core.consortium.governance.changes import GrantNamespaces as GrantNamespaces
+from twinledger.core.consortium.governance.changes import ReleaseSignOffs as ReleaseSignOffs
+from twinledger.core.consortium.governance.changes import RemoveMember as RemoveMember
 from twinledger.core.consortium.identities import IdentityRecord as IdentityRecord
 from twinledger.core.consortium.members import Consortium as Consortium
 from twinledger.core.consortium.members import Member as Member

@@ -70,6 +70,7 @@ if TYPE_CHECKING:
     from twinledger.client.correcting import proving
     from twinledger.client.delivery import pipeline as pipeline_module
     from twinledger.client.delivery import window as window_module
+    from twinledger.client.governing import governance as governance_module
     from twinledger.client.private_series import transport
     from twinledger.client.private_series.reading import holder_calls
     from twinledger.client.private_series.reading import proving as private_proving
@@ -88,6 +89,7 @@ else:
     proving = deferred("twinledger.client.correcting.proving")
     holder_calls = deferred("twinledger.client.private_series.reading.holder_calls")
     private_proving = deferred("twinledger.client.private_series.reading.proving")
+    governance_module = deferred("twinledger.client.governing.governance")
     identities_module = deferred("twinledger.client.identities")
     imports_module = deferred("twinledger.bulk.importing.imports")
     operated_node = deferred("twinledger.client.operated_node")
@@ -182,6 +184,11 @@ class Ledger:
     def custody(self) -> "custody_module.CustodyChanges":
         """Hands twins over, and reads who has them."""
         return custody_module.CustodyChanges(self._writer)
+
+    @cached_property
+    def governance(self) -> "governance_module.Governance":
+        """Reviews and prepares proposals, votes, protocol upgrades and changes of nodes."""
+        return governance_module.Governance(self._writer, self._past, self.content, self.prove)
 
     @cached_property
     def _past(self) -> Past:

@@ -73,6 +73,11 @@ class InvalidDocuments(LedgerError):  # noqa: N818 - it is a finding about the d
         super().__init__(Code.MODEL_INVALID, _first_of([str(each) for each in problems], " "))
         self.problems: tuple[dtdl_problems.Problem, ...] = tuple(problems)
 
+    @property
+    def may_have_more(self) -> bool:
+        """Whether the check stopped at its limit of problems."""
+        return len(self.problems) == dtdl_problems.PROBLEMS_MAX
+
 
 @frozen
 class AddedModels:
@@ -135,6 +140,17 @@ class Models:
                     raise
         added = {event.subject for each in receipts for event in each.events}
         return _added(models, added, receipts)
+
+    async def prepare_addition(
+        self, *documents: Document, timeout_seconds: Seconds | None = None
+    ) -> Sequence[Sequence[Operation]]:
+        """Returns the operations of each transaction that `add` would submit, for `Approvals.ask`.
+
+        Raises:
+            LedgerError: as the checks of `add` do.
+        """
+        models = await read_models(self._reads, documents, timeout_seconds)
+        return await registrations(self._writer, models, timeout_seconds)
 
     async def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
         """Returns a model without what it inherits, and who registered it.
@@ -207,9 +223,17 @@ class Models:
         Raises:
             LedgerError: RULE_READS_SERIES, unless `ignore_rules`; the errors of `Ledger.submit`.
         """
-        operation = making_private(self._writer, model, readers, keep)
+        operation = self.prepare_private(model, readers, keep=keep)
         with consenting(ignore_rules=ignore_rules):
             return await self._writer.commit(operation, timeout_seconds)
+
+    def prepare_private(
+        self, model: str, readers: Iterable[str] = (), *, keep: str | timedelta | None = None
+    ) -> Operation:
+        """Returns the operation of `make_private`, for `Approvals.ask` or `Ledger.simulate`."""
+        member = names.member_of(self._writer.sender.signer().identity)
+        terms = privacy.Privacy.of(readers, keep)
+        return set_private_model(model, terms.completed(member), keep_days=terms.keep_days or 0)
 
     async def end_private(
         self, model: str, *, timeout_seconds: Seconds | None = None
@@ -246,17 +270,6 @@ class Models:
 
     async def _id_of(self, name: str) -> str:
         return await self._writer.planner.resolver.registered(names.model(name))
-
-
-def making_private(
-    writer: Writer, model: str, readers: Iterable[str], keep: str | timedelta | None
-) -> Operation:
-    """Returns the operation of `Models.make_private`."""
-    member, asked = (
-        names.member_of(writer.sender.signer().identity),
-        privacy.Privacy.of(readers, keep),
-    )
-    return set_private_model(model, asked.completed(member), keep_days=asked.keep_days or 0)
 
 
 async def registrations(
@@ -302,14 +315,8 @@ async def parse_documents(
     warn(findings("MODEL_INCOMPLETE", parsed.omissions))
     if parsed.protocol_1_omissions:
         state = await reads.consortium(timeout_seconds, allow_uncertified=True)
-        warn(
-            findings(
-                "MODEL_INCOMPLETE",
-                parsed.protocol_1_omissions
-                if not Feature.RELATIONSHIP_PROPERTIES.is_in(state.protocol_in_force)
-                else (),
-            )
-        )
+        if not Feature.RELATIONSHIP_PROPERTIES.is_in(state.protocol_in_force):
+            warn(findings("MODEL_INCOMPLETE", parsed.protocol_1_omissions))
     return parsed.models
 
 

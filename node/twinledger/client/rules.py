@@ -15,7 +15,7 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import rule_checking
-from twinledger.client.plans.consequences.firings import REFUSED_TWINS, failures
+from twinledger.client.plans.consequences.firings import failures
 from twinledger.client.plans.consequences.rule_rights import (
     RuleRights,
     missing_rights,
@@ -32,27 +32,30 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
-from twinledger.core.inputs.findings import Finding
+from twinledger.core.inputs.findings import Finding, findings
 from twinledger.core.ledger import names
+from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.untrusted import excerpt
+from twinledger.core.proofs.wording.rule_terms import REFUSED_TWINS, idle_text
 from twinledger.core.twins.rules.definitions import newest_edition, rule_name
-from twinledger.core.twins.rules.records import version_name
+from twinledger.core.twins.rules.records import require_offered, version_name
 from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.system.arguments.checking import checked_methods
 from twinledger.system.arguments.forms import Seconds
 from twinledger.system.arguments.names import TwinName
 from twinledger.system.credentials.identity import Identity
-from twinledger.system.files.user_files import errors_naming
+from twinledger.system.files.user_files import read_rule_file
 from twinledger.system.warning import warn
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 RuleSource: TypeAlias = str | Path
 """The text of a rule, or the `Path` of a file that holds it."""
+Findings: TypeAlias = list[Finding]
+"""In a class with a method `list`, an annotation would take that method for the type."""
 
-_FILE_BYTES_MAX: Final = 1 << 20
 _VERSION: Final = re.compile(r"[1-9][0-9]{0,8}")
 _STAYS_FIRST: Final = (
     "It stays of edition 1. For the newer behaviour, in which a require or a when sees every"
@@ -144,6 +147,22 @@ class RuleRegistry:
                 return replace(added, receipt=receipt)
         return added
 
+    async def prepare_addition(
+        self,
+        rule: RuleSource,
+        *,
+        offer_to: Sequence[str] = (),
+        accept: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Sequence[Operation]:
+        """Returns the operations that `add` would submit, for `Approvals.ask`.
+
+        Raises:
+            LedgerError: as `check` does.
+        """
+        _, changes = await self._addition(rule, offer_to, accept, timeout_seconds)
+        return changes
+
     async def _addition(
         self, rule: RuleSource, offer_to: Sequence[str], accept: bool, timeout_seconds: float | None
     ) -> tuple[AddedRule, Sequence[Operation]]:
@@ -198,6 +217,53 @@ class RuleRegistry:
         operation = acceptance(self, version, grant_writes=grant_writes)
         with consenting(ignore_rules=ignore_rules):
             return await self._writer.commit(operation, timeout_seconds, authors)
+
+    async def offered(self, name: str) -> RuleRecord:
+        """Returns a version that this client's member may accept, to read before it does so.
+
+        The version may be left out of `name` only while the rule has just one.
+
+        Raises:
+            LedgerError: BAD_REQUEST if it has several; UNKNOWN_RULE, RULE_WITHDRAWN or
+                RULE_NOT_OFFERED; MEMBER_NOT_FOUND if all its parties have left.
+        """
+        record = await self.get(name)
+        if "@" not in name and record.latest > 1:
+            show = Step.SHOW_RULE.inline(rule=record.id)
+            detail = f"{record.name} has {record.latest} versions, so name one, as in {record.id}"
+            raise LedgerError(Code.BAD_REQUEST, f"{detail}. To read that one: {show}")
+        if record.parties_left:
+            raise LedgerError(Code.MEMBER_NOT_FOUND, f"the parties of {record.id}, so it has ended")
+        if record.disabled:
+            raise LedgerError(Code.RULE_WITHDRAWN, record.id)
+        require_offered(record.id, record.offered_to, self._member())
+        return record
+
+    async def review(self, record: RuleRecord) -> Sequence[Finding]:
+        """Returns the lesser warnings about a version: those that are none of its `pitfalls`.
+
+        They name doubtful lines of its text, and say if it would bind no twin of this member.
+        """
+        warnings = await self._text_warnings(record)
+        if not (await self.rights(record.id, record.definition)).twins:
+            warnings.append(Finding("RULE_IS_IDLE", idle_text(record.definition), rule=record.id))
+        return warnings
+
+    async def _text_warnings(self, record: RuleRecord) -> Findings:
+        try:
+            checked = await self.check(record.text)
+        except InvalidRule:  # its problems are among the pitfalls
+            return []
+        except LedgerError as error:
+            if error.code not in (Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND):
+                raise
+            return [Finding("RULE_IS_IDLE", error.summary, rule=record.id)]
+        texts = [
+            f"line {warning.line} of the rule: {warning.message}"
+            for warning in checked.warnings
+            if warning not in checked.pitfalls
+        ]
+        return findings("RULE_PITFALL", texts, rule=record.id)
 
     async def disable(
         self,
@@ -411,24 +477,5 @@ def acceptance(rules: RuleRegistry, version: str, *, grant_writes: bool = False)
     return operations.accept_rule(name, number, grant_writes=grant_writes)
 
 
-async def rule_addition(
-    rules: RuleRegistry, rule: RuleSource, offer_to: Sequence[str], *, accept: bool
-) -> Sequence[Operation]:
-    """Returns the operations that `RuleRegistry.add` would submit."""
-    return (await rules._addition(rule, offer_to, accept, None))[1]  # noqa: SLF001 - its own module
-
-
 async def _text_of(rule: RuleSource) -> str:
     return rule if isinstance(rule, str) else await asyncio.to_thread(read_rule_file, rule)
-
-
-def read_rule_file(path: Path) -> str:
-    """Returns the text of a rule's file, or raises BAD_REQUEST."""
-    with errors_naming(path, Code.BAD_REQUEST), path.open("rb") as stream:
-        raw = stream.read(_FILE_BYTES_MAX + 1)
-    if len(raw) > _FILE_BYTES_MAX:
-        raise LedgerError(Code.BAD_REQUEST, f"{path} is too large for a rule")
-    try:
-        return raw.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        raise LedgerError(Code.BAD_REQUEST, f"{path} is not text in UTF-8") from None

@@ -20,7 +20,6 @@ from rich.console import Console
 from rich.text import Text
 
 from twinledger.client import Identity, Ledger, Operation, connect
-from twinledger.client.internal.connection import bearer_token
 from twinledger.client.operations import admit_identity
 from twinledger.core.ledger.catalogue.steps import PROGRAM
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -31,6 +30,7 @@ from twinledger.devnet.control import STOP_SECONDS, Devnet
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
 from twinledger.devnet.mirror import MirrorProcess
 from twinledger.devnet.process import Process, child_environment, start_detached
+from twinledger.system.credentials.identity import bearer_token
 
 PATIENCE_SECONDS: Final = 120.0
 """The limit of every wait. It is long because the machine may have much else to do."""

@@ -18,9 +18,9 @@ from tests.support.reference.tlog_client import TlogClient, leaf_hash
 from twinledger.cli.root import root
 from twinledger.client import Identity, Role
 from twinledger.client import operations as op
-from twinledger.client.connection.read_tokens import bearer_token
 from twinledger.core.ledger.header import BlockHeader
 from twinledger.core.ledger.read_token import MIRROR_METHOD, TILES_METHOD
+from twinledger.system.credentials.identity import bearer_token
 
 
 def get(

@@ -8,13 +8,15 @@ import pytest
 from tests.support.client.looped import looped
 from tests.support.consortium.governed import World
 from tests.support.ledger.refusals import refused
-from twinledger.cli.consortium.voting import _way_back
+from twinledger.cli.consortium.own_node import _way_back
+from twinledger.client import ConsortiumState
+from twinledger.client.governing.governance import _node_change
 from twinledger.client.governing.moves import check_move
-from twinledger.client.node_addresses import node_faults
 from twinledger.client.operations import update_node
 from twinledger.client.plans.consequences.governance import with_node_changed
 from twinledger.core.consortium.members import Consortium
 from twinledger.core.ledger.errors import Code
+from twinledger.system.node_addresses import node_faults
 
 
 def consortium() -> Consortium:
@@ -59,8 +61,13 @@ def test_swapping_a_nodes_own_ports_is_a_fault():
 def test_the_way_back_to_loopback_is_printed_with_force():
     after = consortium()
     before = with_node_changed(after, update_node("a-1", peer_address="127.0.0.1:1"))
-    assert _way_back("a-1", before, after)["way_back"].endswith(" --force")
-    assert "--force" not in _way_back("a-1", after, before)["way_back"]
+
+    def way_back(old: Consortium, new: Consortium) -> str:
+        move = _node_change(update_node("a-1"), "a-1", ConsortiumState(old, None, 1), new, [])
+        return _way_back(move)["way_back"]
+
+    assert way_back(before, after).endswith(" --force")
+    assert "--force" not in way_back(after, before)
 
 
 def test_bytes_that_are_no_certificate_are_a_fault():

@@ -7,15 +7,11 @@ from typing import Any
 from tests.support.execution.ruling import definition
 from twinledger.client import Permission, TwinPolicy
 from twinledger.client.operations import rule as access_rule
-from twinledger.client.plans.consequences.rule_rights import (
-    MissingRight,
-    implied_rights,
-    missing_rights,
-    needs_of,
-)
+from twinledger.client.plans.consequences.rule_rights import MissingRight, missing_rights
 from twinledger.core.ledger.limits import WIDEST_LIMITS
 from twinledger.core.twins.access_rules import read_rule
 from twinledger.core.twins.records import Origin
+from twinledger.core.twins.rules.needs import implied_rights, needs_of
 
 READ, WRITE = Permission.READ, Permission.WRITE
 FOLLOWING = "follows the twin require flow < related(feeds).most"

@@ -1,36 +1,36 @@
 """`consortium allowances`: how much each member may write in a day, and how much it has."""
 
+from collections.abc import Sequence
 from typing import Any
 
-import click
-
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.output import table_text, time_text
 from twinledger.cli.shell.sizes import size_text
-from twinledger.client.internal.governing import MemberUse, read_uses
+from twinledger.client import MemberUse
 from twinledger.core.consortium.governance.allowances import TOTAL
 from twinledger.core.ledger.catalogue.steps import Step
 
 
 @exampled_command(example="twinledger consortium allowances --devnet D")
 @connection_options
-def allowances(connection: Connection) -> None:
+def allowances(connection: Connection) -> Answer:
     """Shows how much each member may write in a day, and has written.
 
     It is for admins and auditors. Days are those of UTC. Where the members have voted for no
     allowance, it shows the default of the node that it asks.
     """
-    uses = connection.run(read_uses)
-    if wants_json():
-        print_json({"members": [_json(each) for each in uses]})
-    elif any(each.use for each in uses):
-        rows = [_cells(each) for each in uses]
-        print_table(("MEMBER", "A DAY", "USED", "REFUSED UNTIL", "SET BY"), rows)
-    else:
-        command = next_command(Step.PROPOSE_ALLOWANCE)
-        click.echo(f"Every member may write without a limit. To set one: {command}")
+    uses = connection.run(lambda ledger: ledger.governance.allowances())
+    return Answer({"members": [_json(entry) for entry in uses]}, _text(uses))
+
+
+def _text(uses: Sequence[MemberUse]) -> str:
+    if any(entry.use for entry in uses):
+        return table_text(("MEMBER", "A DAY", "USED", "REFUSED UNTIL", "SET BY"), map(_cells, uses))
+    command = next_command(Step.PROPOSE_ALLOWANCE)
+    return f"Every member may write without a limit. To set one: {command}"
 
 
 def _json(entry: MemberUse) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 import functools
 from collections.abc import Callable
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -9,30 +10,24 @@ import click
 
 from twinledger.cli.consortium.rendering import (
     basis_json,
+    basis_text,
     one_vote_warnings,
-    print_basis,
-    print_before_vote,
-    print_outcome,
+    outcome_answer,
     reason_lines,
-    way_back_lines,
+    review_json,
+    review_lines,
+    way_back_text,
 )
-from twinledger.cli.consortium.reviewing import print_review, review_json
-from twinledger.cli.consortium.upgrading import (
-    force_option,
-    readiness_text,
-)
+from twinledger.cli.consortium.upgrading import force_option, readiness_text
+from twinledger.cli.shell.answers import Answer, narrate
 from twinledger.cli.shell.arguments import named_numbers
 from twinledger.cli.shell.asking.options import submit
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, wants_json
+from twinledger.cli.shell.output import warning_lines
 from twinledger.cli.shell.sizes import read_size
-from twinledger.client import ConsortiumState, Ledger, TransactionReceipt
-from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.governing import Review, check_removal, review, suggest_height
-from twinledger.client.internal.writing import request
-from twinledger.client.operations import propose as propose_operation
+from twinledger.client import Ledger, TransactionReceipt, operations
 from twinledger.core.consortium.governance.allowances import setting_of
 from twinledger.core.consortium.governance.changes import (
     AdmitMember,
@@ -52,12 +47,12 @@ from twinledger.core.ledger.limits import RANGES
 from twinledger.core.ledger.names import MemberName
 from twinledger.core.proofs.wording.proposals import meaning
 from twinledger.server.maintenance.joining import read_join_file
-from twinledger.v1 import governance_pb2
+from twinledger.system.warning import warn
 
 _NAMESPACES = click.argument("namespaces", nargs=-1, required=True, metavar="NAMESPACE...")
 _REASON = click.option("--reason", metavar="TEXT", help="Why, for the voters. Needs protocol 2.")
 _SUGGESTED = 0
-"""The height of an upgrade until one is chosen."""
+"""The height of an upgrade for which `Governance.review` is to choose one."""
 
 
 @click.group(cls=ExampledGroup, example="twinledger consortium plan admit join.json --devnet D")
@@ -73,7 +68,7 @@ def propose() -> None:
 def _change(words: str) -> Callable[[Callable[..., Change]], None]:
     """Makes a function that returns a change a command of both groups; `words` are its example."""
     example = "\n".join(
-        f"twinledger consortium {each.name} {words} --devnet D" for each in (plan, propose)
+        f"twinledger consortium {group.name} {words} --devnet D" for group in (plan, propose)
     )
 
     def register(build: Callable[..., Change]) -> None:
@@ -83,14 +78,13 @@ def _change(words: str) -> Callable[[Callable[..., Change]], None]:
             reason: str | None,
             force: bool = False,
             **arguments: Any,
-        ) -> None:
+        ) -> Answer:
             group = click.get_current_context().parent
             change = build(**arguments)
             reason = read_reason(reason or "", is_required=False)
             if group and group.command is propose:
-                _propose(change, reason, connection, force=force)
-            else:
-                _show_plan(change, reason, connection)
+                return _propose(change, reason, connection, force=force)
+            return _plan(change, reason, connection)
 
         for group, options in ((plan, connection_options), (propose, writing_options)):
             # Decorators append to this list, so each command needs a copy.
@@ -132,8 +126,8 @@ def rules(texts: tuple[str, ...]) -> Change:
     """Changes settings, such as voting thresholds and limits, each as NAME=N."""
     numbers = sorted(named_numbers(texts, (*RULE_RANGES, *RANGES)).items())
     return ChangeRules(
-        tuple(each for each in numbers if each[0] in RULE_RANGES),
-        tuple(each for each in numbers if each[0] not in RULE_RANGES),
+        rules=tuple((name, value) for name, value in numbers if name in RULE_RANGES),
+        limits=tuple((name, value) for name, value in numbers if name not in RULE_RANGES),
     )
 
 
@@ -181,52 +175,38 @@ def revoke_namespace(namespaces: tuple[str, ...]) -> Change:
 
 
 def _granted(namespaces: tuple[str, ...], member: str) -> GrantNamespaces:
-    fields = {"namespaces": sorted(set(namespaces)), "member": member}
-    return read_grant(request(governance_pb2.GrantNamespaces, **fields))
+    grant = GrantNamespaces(tuple(sorted(set(namespaces))), member)
+    # The ledger's own reader refuses a malformed namespace, before any node is asked.
+    return read_grant(operations.propose(bytes(32), grant).propose.grant_namespaces)
 
 
-async def _reviewed(ledger: Ledger, change: Change) -> tuple[ConsortiumState, Review]:
-    """Plans a change on the newest state."""
-    now = await ledger.consortium(allow_uncertified=True)
-    if isinstance(change, ChangeProtocol) and change.activation_height == _SUGGESTED:
-        change = ChangeProtocol(change.version, await suggest_height(ledger, now, change.version))
-    return now, await review(ledger, now, now.plan(change))
+def _plan(change: Change, reason: str, connection: Connection) -> Answer:
+    """Plans a change, and answers with its effects."""
+    review = connection.run(lambda ledger: ledger.governance.review(change))
+    narrate([basis_text(review.state), *warning_lines(review.other_warnings)], err=True)
+    record = review_json(review) | {"reason": reason, "basis": basis_json(review.state)}
+    return Answer(record, chain(reason_lines(reason), review_lines(review)), is_bare=True)
 
 
-def _show_plan(change: Change, reason: str, connection: Connection) -> None:
-    """Plans a change and prints its effects."""
-    now, reviewed = connection.run(lambda ledger: _reviewed(ledger, change))
-    if wants_json():
-        print_json({**review_json(reviewed), "reason": reason, "basis": basis_json(now)})
-        return
-    print_basis(now)
-    for line in reason_lines(reason):
-        click.echo(line)
-    print_review(reviewed)
-
-
-def _propose(change: Change, reason: str, connection: Connection, *, force: bool) -> None:
+def _propose(change: Change, reason: str, connection: Connection, *, force: bool) -> Answer:
     """Plans a change and proposes exactly that plan."""
-    warnings = one_vote_warnings(connection.co_signers)
-    # Whoever names a height may mean to upgrade the nodes until then, so that is only a warning.
-    is_suggested = isinstance(change, ChangeProtocol) and change.activation_height == _SUGGESTED
+    proposed = change
 
     async def work(ledger: Ledger) -> TransactionReceipt:
-        nonlocal change
-        now, reviewed = await _reviewed(ledger, change)
-        planned, readiness = reviewed.planned, reviewed.readiness
-        change = planned.change
-        if reason and readiness and not Feature.PROPOSAL_REASONS.is_in(now.protocol_in_force):
+        nonlocal proposed
+        review = await ledger.governance.review(change)
+        proposed = review.planned.change
+        takes_reason = Feature.PROPOSAL_REASONS.is_in(review.state.protocol_in_force)
+        if reason and review.readiness and not takes_reason:
             raise click.UsageError("leave out --reason: proposals have one only from protocol 2 on")
-        if not wants_json():
-            print_basis(now)
-        await check_removal(session_of(ledger), planned)
-        if readiness and not force and (is_suggested or reviewed.is_deciding):
-            readiness.require_enough()
-        warnings.extend(reviewed.warnings)
-        nodes = [readiness_text(readiness)] if readiness else []
-        words = [*meaning(change, planned.before), *nodes, *way_back_lines(planned)]
-        print_before_vote(words, warnings)
-        return await submit(ledger, propose_operation(planned.ground, change, reason=reason))
+        narrate(basis_text(review.state), err=True)
+        operation = await ledger.governance.prepare_proposal(review, reason=reason, force=force)
+        narrate(meaning(proposed, review.planned.before), err=True)
+        if review.readiness:
+            narrate(readiness_text(review.readiness), err=True)
+        narrate(way_back_text(review.planned), err=True)
+        warn([*one_vote_warnings(connection.co_signers), *review.warnings])
+        return await submit(ledger, operation)
 
-    print_outcome(connection.run_up_to_date(work), change, warnings)
+    receipt = connection.run_up_to_date(work)
+    return outcome_answer(receipt, proposed)

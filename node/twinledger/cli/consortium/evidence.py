@@ -5,23 +5,17 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.asking import options as asking
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
-    print_answer,
-    print_fields,
-    print_json,
-    print_table,
+    fields_text,
+    table_text,
     time_text,
-    wants_json,
 )
 from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
-from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.governing import answering_nodes, certifying_warnings
-from twinledger.client.internal.reading import best_effort, check_for_chain, read_consortium
-from twinledger.client.operations import submit_evidence
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.heads.evidence import Claim, Evidence, decode_evidence
 from twinledger.system.files.text import as_written
@@ -42,31 +36,22 @@ def evidence() -> None:
 
 @evidence.command("list", example="twinledger consortium evidence list --devnet D")
 @connection_options
-def list_(connection: Connection) -> None:
+def list_(connection: Connection) -> Answer:
     """Lists all evidence that the node has, after checking each piece here."""
     pieces = connection.run(lambda ledger: ledger.evidence())
-    if wants_json():
-        print_json({"evidence": [_json(each) for each in pieces]})
-        return
-    print_table(
-        ("WITNESS", "KEY", "SIZES", "DISQUALIFIED IN BLOCK"),
-        [
-            (
-                each.witness,
-                each.public_key.hex()[:_KEY_DIGITS],
-                _sizes(each.evidence),
-                _height(each),
-            )
-            for each in pieces
-        ],
-    )
+    rows = [
+        (piece.witness, _short_key(piece), _sizes(piece.evidence), _height(piece))
+        for piece in pieces
+    ]
+    table = table_text(("WITNESS", "KEY", "SIZES", "DISQUALIFIED IN BLOCK"), rows)
+    return Answer({"evidence": [_json(piece) for piece in pieces]}, table)
 
 
 @evidence.command(example="twinledger consortium evidence show maker/maker-1 --devnet D")
 @click.argument("witness")
 @click.option("--out", type=FILE, help="Write the evidence there, for others to check.")
 @connection_options
-def show(witness: str, out: Path | None, connection: Connection) -> None:
+def show(witness: str, out: Path | None, connection: Connection) -> Answer:
     """Shows the two contradicting versions that one node signed.
 
     WITNESS is the signer: its name as `list` shows it, or the first digits of its key.
@@ -74,17 +59,14 @@ def show(witness: str, out: Path | None, connection: Connection) -> None:
     piece = _evidence_against(connection, witness)
     if out is not None:
         write_new_file(out, piece.content)
-    if wants_json():
-        print_json(_json(piece))
-    else:
-        print_fields(_fields(piece))
+    return Answer(_json(piece), fields_text(_fields(piece)))
 
 
 @evidence.command(example="twinledger consortium evidence submit maker/maker-1 --devnet D")
 @click.argument("witness", required=False)
 @click.option("--file", type=FILE, help="Evidence as `show --out` writes it.")
 @writing_options
-def submit(witness: str | None, file: Path | None, connection: Connection) -> None:
+def submit(witness: str | None, file: Path | None, connection: Connection) -> Answer:
     """Disqualifies the key that signed two contradicting versions of the ledger.
 
     Name the signer (WITNESS) as `list` shows it, or give an evidence file. From the next block on,
@@ -101,16 +83,14 @@ def submit(witness: str | None, file: Path | None, connection: Connection) -> No
     )
 
     async def work(ledger: Ledger) -> TransactionReceipt:
-        check_for_chain(content, ledger.chain_id)
-        receipt = await asking.submit(ledger, submit_evidence(content))
-        async with best_effort(session_of(ledger), None):
-            after = (await session_of(ledger).read(read_consortium)).consortium
-            warn(certifying_warnings(after, await answering_nodes(ledger)))
+        receipt = await asking.submit(ledger, ledger.governance.prepare_evidence(content))
+        warn(await ledger.governance.certifying_warnings())
         return receipt
 
     receipt = connection.run(work)
     named = receipt.events[0].subject
-    print_answer(receipt, f"Disqualified the witness key of {named} in block {receipt.height}.")
+    text = f"Disqualified the witness key of {named} in block {receipt.height}."
+    return Answer(receipt, text, is_bare=True)
 
 
 def _evidence_against(connection: Connection, witness: str) -> ListedEvidence:
@@ -120,16 +100,19 @@ def _evidence_against(connection: Connection, witness: str) -> ListedEvidence:
         LedgerError: EVIDENCE_NOT_FOUND, also if the choice is ambiguous: several keys of one
             witness may have lied.
     """
-    matching = [
-        each for each in connection.run(lambda ledger: ledger.evidence()) if each.fits(witness)
-    ]
-    unsubmitted = [each for each in matching if each.disqualified_height is None]
+    pieces = connection.run(lambda ledger: ledger.evidence())
+    matching = [piece for piece in pieces if piece.fits(witness)]
+    unsubmitted = [piece for piece in matching if piece.disqualified_height is None]
     chosen = unsubmitted if len(matching) > 1 else matching
     if len(chosen) != 1:
-        keys = ", ".join(each.public_key.hex()[:_KEY_DIGITS] for each in matching)
+        keys = ", ".join(map(_short_key, matching))
         detail = f"{witness} matches the keys {keys}: name one" if matching else witness
         raise LedgerError(Code.EVIDENCE_NOT_FOUND, detail)
     return chosen[0]
+
+
+def _short_key(listed: ListedEvidence) -> str:
+    return listed.public_key.hex()[:_KEY_DIGITS]
 
 
 def _sizes(evidence: Evidence) -> str:

@@ -1,6 +1,7 @@
 """`twinledger genesis`: creates, signs and reads the file that a chain begins with."""
 
 import time
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -8,16 +9,14 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import named_numbers
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE, FilesArgument
 from twinledger.cli.shell.output import (
-    print_answer,
-    print_fields,
-    print_json,
-    print_table,
+    fields_text,
+    table_text,
     time_text,
-    wants_json,
 )
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
@@ -40,13 +39,6 @@ from twinledger.system.files.signed_files import (
 )
 from twinledger.system.files.user_files import replace_file, write_new_file
 
-_OLDER_RELEASES = {
-    2: "Nodes, clients and verifiers of release 1.0.0 cannot use a ledger that begins with protocol"
-    " 2. For them, delete the file and create it again with --protocol 1.",
-    3: "Every founder, node and mirror of this ledger needs release 1.2. Clients, connectors and"
-    " verifiers may be of 1.1.0. For older ones, delete the file and create it again: with"
-    " --protocol 2 for 1.1.0, or --protocol 1 for 1.0.0.",
-}
 _EXAMPLE = """
 twinledger genesis create draft.json --name "water of Net3" utility.join.json maker.join.json
 twinledger genesis sign draft.json --key maker.admin.key --out maker.signed.json
@@ -89,14 +81,6 @@ def genesis() -> None:
     metavar="NAME=N",
     help="Choose a setting, such as admit_member_percent. Repeatable.",
 )
-@click.option(
-    "--protocol",
-    type=click.IntRange(1, NEWEST_VERSION),
-    default=NEWEST_VERSION,
-    show_default=True,
-    help="The protocol version to begin with. Choose 2 for nodes of release 1.1.0, and 1 if"
-    " anybody still runs 1.0.0.",
-)
 def create(
     *,
     file: Path,
@@ -105,8 +89,7 @@ def create(
     key: Path | None,
     limits: tuple[str, ...],
     rules: tuple[str, ...],
-    protocol: int,
-) -> None:
+) -> Answer:
     """Creates a genesis file with the founders of these join files.
 
     Until the first signature, `genesis add` adds more.
@@ -116,52 +99,46 @@ def create(
     chosen_limits = Limits(**named_numbers(limits, RANGES))
     chosen_rules = Rules(**named_numbers(rules, RULE_RANGES))
     try:
-        raw = begin_draft(name, time.time_ns() // 1000, chosen_limits, chosen_rules, protocol)
+        raw = begin_draft(name, time.time_ns() // 1000, chosen_limits, chosen_rules, NEWEST_VERSION)
     except LedgerError as error:
         advice = "Correct that option, and try again. No file was written."
         raise LedgerError(error.code, error.detail, next_step=advice) from error
     if join_files:
-        _create_with_founders(file, raw, join_files, key)
-    else:
-        write_new_file(file, raw)
-        adding = next_command(Step.ADD_FOUNDER, genesis_file=file)
-        print_answer({"file": file, "name": name}, f"Began {file}. Next: {adding}")
-    if protocol > 1 and not wants_json():
-        click.echo(_OLDER_RELEASES[protocol], err=True)
+        return _create_with_founders(file, raw, join_files, key)
+    write_new_file(file, raw)
+    adding = next_command(Step.ADD_FOUNDER, genesis_file=file)
+    return Answer({"file": file, "name": name}, f"Began {file}. Next: {adding}")
 
 
 def _create_with_founders(
     file: Path, raw: bytes, join_files: tuple[Path, ...], key: Path | None
-) -> None:
+) -> Answer:
     added = set[bytes]()
-    for each in join_files:
-        with naming_file(each):
-            join = read_join_file(each)
+    for path in join_files:
+        with naming_file(path):
+            join = read_join_file(path)
             if join.raw not in added:  # a pattern may match a copy of the author's own file
                 raw = add_member(raw, join)
             added.add(join.raw)
     parsed = _signed(Genesis.parse(raw), key)[0] if key else Genesis.parse(raw)
     write_new_file(file, parsed.raw)
-    if wants_json():
-        print_json({"file": file, **genesis_json(parsed)})
-        return
-    _print(parsed)
-    _print_missing(parsed)
+    lines = [*_genesis_lines(parsed), _missing_text(parsed)]
     if parsed.unsigned:
         signing = next_command(Step.SIGN_COPY, genesis_file=file)
-        click.echo(f"Send them {file}. Each runs, at the same time: {signing}")
+        lines.append(f"Send them {file}. Each runs, at the same time: {signing}")
+    return Answer({"file": file, **genesis_json(parsed)}, lines)
 
 
 @genesis.command(example="twinledger genesis add draft.json utility.join.json")
 @click.argument("file", type=FILE)
 @click.argument("join_file", type=FILE)
-def add(file: Path, join_file: Path) -> None:
+def add(file: Path, join_file: Path) -> Answer:
     """Adds a founding member; refused once a member has signed."""
     join = read_join_file(join_file)
     raw = add_member(genesis_bytes(file), join)
     replace_file(file, raw)
     parsed = Genesis.parse(raw)
-    print_answer(
+    return Answer(
         genesis_json(parsed),
         f"Added {join.member.name}; the chain id would now be {parsed.chain_id.hex()}.",
     )
@@ -173,21 +150,17 @@ def add(file: Path, join_file: Path) -> None:
 @click.argument("file", type=FILE)
 @click.option("--key", type=FILE, required=True, help="The key file of an admin.")
 @click.option("--out", type=FILE, help="Write a signed copy to this new file, and show it.")
-def sign(file: Path, key: Path, out: Path | None) -> None:
+def sign(file: Path, key: Path, out: Path | None) -> Answer:
     """Signs a genesis file for a member. Read it before you send it on, as with `genesis show`."""
     signed, signer = _signed(load_genesis(file), key)
     if out is None:
         replace_file(file, signed.raw)
+        lines = [f"{signer} signed chain {signed.chain_id.hex()}.", _missing_text(signed)]
     else:
         write_new_file(out, signed.raw)
-    if wants_json():
-        print_json(genesis_json(signed))
-    elif out is None:
-        click.echo(f"{signer} signed chain {signed.chain_id.hex()}.")
-        _print_missing(signed)
-    else:
-        _print(signed)
-        click.echo(f"{signer} signed {out}. Send it back only if you agree to all of the above.")
+        advice = f"{signer} signed {out}. Send it back only if you agree to all of the above."
+        lines = [*_genesis_lines(signed), advice]
+    return Answer(genesis_json(signed), lines)
 
 
 @genesis.command(example="twinledger genesis merge genesis.json a.signed.json b.signed.json")
@@ -195,30 +168,23 @@ def sign(file: Path, key: Path, out: Path | None) -> None:
 @click.argument(
     "copies", cls=FilesArgument, metavar="SIGNED_COPY...", type=FILE, nargs=-1, required=True
 )
-def merge(file: Path, copies: tuple[Path, ...]) -> None:
+def merge(file: Path, copies: tuple[Path, ...]) -> Answer:
     """Adds the signatures of the founders' copies to a genesis file, which may be new."""
     merged = load_genesis_copies([file, *copies] if paths.exists(file) else copies)
     replace_file(file, merged.raw)
-    if wants_json():
-        print_json(genesis_json(merged))
-    else:
-        click.echo(f"Wrote {file}, for chain {merged.chain_id.hex()}.")
-        _print_missing(merged)
+    lines = [f"Wrote {file}, for chain {merged.chain_id.hex()}.", _missing_text(merged)]
+    return Answer(genesis_json(merged), lines)
 
 
 @genesis.command(example="twinledger genesis show genesis.json")
 @click.argument("file", type=FILE)
-def show(file: Path) -> None:
+def show(file: Path) -> Answer:
     """Shows everything in a genesis file.
 
     That is its chain id, members, nodes, limits, settings and signatures.
     """
     parsed = load_genesis(file)
-    if wants_json():
-        print_json(genesis_json(parsed))
-    else:
-        _print(parsed)
-        _print_missing(parsed)
+    return Answer(genesis_json(parsed), [*_genesis_lines(parsed), _missing_text(parsed)])
 
 
 @genesis.command(
@@ -227,7 +193,7 @@ def show(file: Path) -> None:
 @click.argument("file", type=FILE)
 @click.option("--out", type=FILE, required=True, help="Where to write the profile.")
 @click.option("--key", type=FILE, help="Your key file; whoever uses the profile signs with it.")
-def profile(file: Path, out: Path, key: Path | None) -> None:
+def profile(file: Path, out: Path, key: Path | None) -> Answer:
     """Writes a profile: the file with which commands and programs connect.
 
     It names the founding nodes and their TLS certificates. It is only as trustworthy as the genesis
@@ -237,7 +203,7 @@ def profile(file: Path, out: Path, key: Path | None) -> None:
     parsed.require_signed()
     founding = replace(Profile.of_genesis(parsed), key=key.resolve() if key else None)
     write_new_file(out, founding.to_toml().encode())
-    print_answer(
+    return Answer(
         {"profile": out, "chain_id": parsed.chain_id},
         f"Wrote {out}, for chain {parsed.chain_id.hex()}.",
     )
@@ -255,15 +221,14 @@ def _signed(parsed: Genesis, key: Path) -> tuple[Genesis, str]:
     return parsed.signed_by(Signer(IdentityName(identity.name), identity.key)), identity.name
 
 
-def _print_missing(parsed: Genesis) -> None:
+def _missing_text(parsed: Genesis) -> str:
     if parsed.unsigned:
-        click.echo(f"Not yet signed by: {', '.join(parsed.unsigned)}.")
-    else:
-        click.echo("Every member has signed.")
+        return f"Not yet signed by: {', '.join(parsed.unsigned)}."
+    return "Every member has signed."
 
 
-def _print(parsed: Genesis) -> None:
-    print_fields(
+def _genesis_lines(parsed: Genesis) -> Iterator[str]:
+    yield fields_text(
         [
             ("chain id", parsed.chain_id.hex()),
             ("name", parsed.name),
@@ -271,11 +236,11 @@ def _print(parsed: Genesis) -> None:
             ("protocol", parsed.protocol),
         ]
     )
-    click.echo()
-    for setting, sentence in settings_in_words(parsed.consortium).items():
-        click.echo(f"{sentence} ({setting})")
-    click.echo()
-    print_table(
+    yield ""
+    for setting, words in settings_in_words(parsed.consortium).items():
+        yield f"{words} ({setting})"
+    yield ""
+    yield table_text(
         ("MEMBER", "ADMINS", "NODE", "PEER ADDRESS", "CLIENT ADDRESS", "SIGNED BY"),
         [
             (

@@ -1,19 +1,24 @@
 """`twinledger consortium`: members and their nodes."""
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import click
 
-from twinledger.cli.consortium import allowances, changes, evidence, upgrading, voting
+from twinledger.cli.consortium import allowances, changes, evidence, own_node, upgrading, voting
 from twinledger.cli.consortium.recover import recover
-from twinledger.cli.consortium.rendering import basis_json, print_basis
+from twinledger.cli.consortium.rendering import basis_json, basis_text
+from twinledger.cli.shell.answers import Answer, narrate
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY, FILE, valid_days_option
-from twinledger.cli.shell.output import print_answer, print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.output import (
+    table_text,
+    time_text,
+)
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
 from twinledger.client import ConsortiumState, Identity, Ledger, Member, Profile
 from twinledger.core.ledger.errors import Code, LedgerError
@@ -52,9 +57,9 @@ for command in (
     voting.withdraw,
     upgrading.activate,
     allowances.allowances,
-    voting.update_node,
-    voting.replace_node,
-    voting.bring_node,
+    own_node.update_node,
+    own_node.replace_node,
+    own_node.bring_node,
     evidence.evidence,
     recover,
 ):
@@ -88,7 +93,7 @@ def join() -> None:
 @click.option("--key", type=FILE, help="The key file of an existing admin.")
 @valid_days_option
 @sealed_option
-def init(folder: Path, key: Path | None, sealed: bool, **about: Any) -> None:
+def init(folder: Path, key: Path | None, sealed: bool, **about: Any) -> Answer:
     """Creates your company's keys, and the join file that introduces it to the others.
 
     The folder gets MEMBER.ADMIN.key, the node's keys in keys/, and join.json. Hand over only
@@ -100,7 +105,7 @@ def init(folder: Path, key: Path | None, sealed: bool, **about: Any) -> None:
     admin = Identity.load(key, ask_passphrase) if key else None
     join_file = make_join(folder, new, new_passphrase(folder, sealed), admin)
     file = folder / JOIN_FILE
-    print_answer(
+    return Answer(
         {"join_file": file, "member": join_file.member.name, "node_id": new.node_id},
         f"Made {file}. Hand it over; keep everything else in {folder} to yourself.",
     )
@@ -108,7 +113,7 @@ def init(folder: Path, key: Path | None, sealed: bool, **about: Any) -> None:
 
 @consortium.command(example="twinledger consortium show --devnet D")
 @connection_options
-def show(connection: Connection) -> None:
+def show(connection: Connection) -> Answer:
     """Shows the protocol, the members and their nodes as the ledger has them."""
 
     async def work(ledger: Ledger) -> tuple[ConsortiumState, bytes]:
@@ -116,37 +121,44 @@ def show(connection: Connection) -> None:
 
     now, chain_id = connection.run(work)
     current = now.consortium
-    if wants_json():
-        about = {"chain_id": chain_id, "name": current.name, "height": now.height}
-        agreed = {"members": current.members, "namespaces": dict(current.namespaces)}
-        agreed |= upgrading.protocol_json(now.protocol, now.height)
-        print_json({**about, **agreed, "basis": basis_json(now)})
-        return
-    print_basis(now)
-    click.echo(f"{current.name}, chain {chain_id.hex()}, at height {now.height}")
+    narrate(basis_text(now), err=True)
+    record = {
+        "chain_id": chain_id,
+        "name": current.name,
+        "height": now.height,
+        "members": current.members,
+        "namespaces": dict(current.namespaces),
+        **upgrading.protocol_json(now.protocol, now.height),
+        "basis": basis_json(now),
+    }
+    return Answer(record, _consortium_lines(now, chain_id))
+
+
+def _consortium_lines(now: ConsortiumState, chain_id: bytes) -> Iterator[str]:
+    current = now.consortium
+    yield f"{current.name}, chain {chain_id.hex()}, at height {now.height}"
     if now.protocol is not None:
-        click.echo(upgrading.protocol_text(now.protocol, now.height))
-    print_table(
+        yield upgrading.protocol_text(now.protocol, now.height)
+    yield table_text(
         ("MEMBER", "NODE", "PEER ADDRESS", "CLIENT ADDRESS", "VOTER", "CERTIFICATE UNTIL"),
         [row for member in current.members for row in _rows(member)],
     )
     if current.namespaces:
-        click.echo()
-        print_table(("NAMESPACE OF MODELS", "GRANTED TO"), current.namespaces)
-    for member in current.members:
-        for node in member.nodes:
-            if node.disqualified:
-                click.echo(
-                    f"Disqualified: {member.name}/{node.node_id} signed two histories with the key "
-                    f"{node.witness_key.hex()}; it counts no more."
-                )
+        yield ""
+        yield table_text(("NAMESPACE OF MODELS", "GRANTED TO"), current.namespaces)
+    for member, node in current.nodes:
+        if node.disqualified:
+            yield (
+                f"Disqualified: {member}/{node.node_id} signed two histories with the key "
+                f"{node.witness_key.hex()}; it counts no more."
+            )
 
 
 @consortium.command(example=_PROFILE_EXAMPLE)
 @click.option("--out", type=FILE, required=True, help="Where to write the profile.")
 @click.option("--key", type=FILE, help="Call with this key file, and name it in the new profile.")
 @connection_options
-def profile(out: Path, key: Path | None, connection: Connection) -> None:
+def profile(out: Path, key: Path | None, connection: Connection) -> Answer:
     """Writes a fresh profile: the nodes as the ledger has them now, with their certificates.
 
     Without --key it names no key and can be handed over: to a newcomer, to a client whose profile
@@ -175,16 +187,18 @@ def profile(out: Path, key: Path | None, connection: Connection) -> None:
     if key is not None:
         fresh = replace(fresh, key=key.resolve())
     fresh.save(out)
-    if wants_json():
-        print_json({"profile": out, "height": fresh.height, "key": fresh.key})
-        return
-    click.echo(f"Wrote {out}: {len(fresh.nodes)} nodes as of height {fresh.height}.")
-    used = {node.node_id: node.client_address for node in target.trusted.nodes}
+    record = {"profile": out, "height": fresh.height, "key": fresh.key}
+    return Answer(record, _profile_lines(out, fresh, target.trusted))
+
+
+def _profile_lines(out: Path, fresh: Profile, used: Profile) -> Iterator[str]:
+    yield f"Wrote {out}: {len(fresh.nodes)} nodes as of height {fresh.height}."
+    addresses = {node.node_id: node.client_address for node in used.nodes}
     for node in fresh.nodes:
-        if (address := used.get(node.node_id)) not in (None, node.client_address):
-            click.echo(f"It has {node.node_id} at {node.client_address}, instead of {address}.")
+        if (address := addresses.get(node.node_id)) not in (None, node.client_address):
+            yield f"It has {node.node_id} at {node.client_address}, instead of {address}."
     if fresh.key is None:
-        click.echo("It names no key. Whoever receives it adds their own with --key; see --help.")
+        yield "It names no key. Whoever receives it adds their own with --key; see --help."
 
 
 def _rows(member: Member) -> list[tuple[object, ...]]:

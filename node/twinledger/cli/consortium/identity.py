@@ -2,12 +2,14 @@
 
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from twinledger.cli.consortium.key_sources import KeySource, key_source_options
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer, can_prompt
 from twinledger.cli.shell.arguments import hex_bytes, time_of
 from twinledger.cli.shell.asking.options import ask, asking_terms, submit
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
@@ -15,23 +17,16 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
     confirm,
-    print_answer,
-    print_json,
-    print_table,
+    table_text,
     time_text,
-    wants_json,
 )
-from twinledger.client import IdentityRecord, Ledger, TransactionReceipt, operations
-from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.governing import check_revocation, endorsement_for, settled
-from twinledger.client.internal.reading import read_consortium
-from twinledger.client.internal.writing import writer_of
+from twinledger.client import IdentityRecord, Ledger, TransactionReceipt
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
-from twinledger.core.ledger.names import member_of
+from twinledger.core.ledger.names import MemberName
 from twinledger.core.ledger.roles import Role
 from twinledger.server.maintenance.new_keys import submit_new_key
 from twinledger.system.credentials.external.key import ExternalKey
@@ -105,7 +100,7 @@ def add(
     valid_until: int,
     source: KeySource,
     connection: Connection,
-) -> None:
+) -> Answer:
     """Registers a person or device, so that it can sign for its member.
 
     Without --public-key a key is created: in the devnet's keys folder, where `--as` finds it, or in
@@ -123,16 +118,21 @@ def add(
     key = hex_bytes(public_key, PUBLIC_KEY_SIZE, "--public-key") if public_key else None
     if key is None and out is not None:
         if Role[role.upper()] is Role.DELEGATE:  # a key that is left over would block the retry
-            now = connection.run_up_to_date(lambda it: it.consortium(allow_uncertified=True))
+            now = connection.run_up_to_date(
+                lambda ledger: ledger.consortium(allow_uncertified=True)
+            )
             (now.protocol or GENESIS_PROTOCOL).require(Feature.DELEGATES.since, now.height + 1)
         created = source.write(name, out, connection.signers)
         key, proof = created.public_key, created.key_proof
 
     async def work(ledger: Ledger) -> TransactionReceipt:
-        admitted = name, key or b"", Role[role.upper()]
-        endorsement = await endorsement_for(writer_of(ledger), *admitted, None)
-        operation = operations.admit_identity(
-            *admitted, valid_from, valid_until, endorsement, proof
+        operation = await ledger.identities.prepare_admission(
+            name,
+            key or b"",
+            Role[role.upper()],
+            valid_from=valid_from,
+            valid_until=valid_until,
+            key_proof=proof,
         )
         return await submit(ledger, operation)
 
@@ -143,14 +143,11 @@ def add(
         )
         advice += f" and {proof.hex()} as --key-proof" if role == "admin" else ""
         receipt = submit_new_key(connection.run, work, delete=out.unlink, advice=advice)
+        key_lines = [f"Its key is {source.describe(out)}."]
     else:
-        receipt = connection.run(work)
-    if wants_json():
-        print_json(receipt)
-    else:
-        click.echo(f"Admitted {name} as {role} in block {receipt.height}.")
-        if public_key is None and out is not None:
-            click.echo(f"Its key is {source.describe(out)}.")
+        receipt, key_lines = connection.run(work), []
+    lines = [f"Admitted {name} as {role} in block {receipt.height}.", *key_lines]
+    return Answer(receipt, lines, is_bare=True)
 
 
 def _check_public_key_options(
@@ -168,7 +165,7 @@ def _check_public_key_options(
 @identity.command("list", example="twinledger identity list --member utility --devnet D")
 @click.option("--member", default="", help="Only this member's.")
 @connection_options
-def list_identities(member: str, connection: Connection) -> None:
+def list_identities(member: str, connection: Connection) -> Answer:
     """Lists identities, revoked ones too."""
 
     async def work(ledger: Ledger) -> tuple[list[IdentityRecord], int]:
@@ -176,23 +173,19 @@ def list_identities(member: str, connection: Connection) -> None:
         return records, ledger.now_us
 
     records, now_us = connection.run(work)
-    if wants_json():
-        print_json({"identities": records})
-        return
-    print_table(
-        ("IDENTITY", "ROLE", "STATE", "FROM", "UNTIL", "PUBLIC KEY"),
-        [
-            (
-                each.identity,
-                each.role.name.lower(),
-                _state(each, now_us),
-                time_text(each.valid_from_us or None) or "-",
-                time_text(each.valid_until_us or None) or "-",
-                each.public_key.hex(),
-            )
-            for each in records
-        ],
-    )
+    rows = [
+        (
+            record.identity,
+            record.role.name.lower(),
+            _state(record, now_us),
+            time_text(record.valid_from_us or None),
+            time_text(record.valid_until_us or None),
+            record.public_key.hex(),
+        )
+        for record in records
+    ]
+    table = table_text(("IDENTITY", "ROLE", "STATE", "FROM", "UNTIL", "PUBLIC KEY"), rows)
+    return Answer({"identities": records}, table)
 
 
 def _state(record: IdentityRecord, now_us: int) -> str:
@@ -207,40 +200,39 @@ def _state(record: IdentityRecord, now_us: int) -> str:
 @click.argument("name", metavar="MEMBER/NAME")
 @click.option("--force", is_flag=True, help="Go on although a sign-off needs it, and ask nothing.")
 @writing_options
-def revoke(name: str, force: bool, connection: Connection) -> None:
+def revoke(name: str, force: bool, connection: Connection) -> Answer:
     """Revokes an identity for ever; its name is never used again.
 
     It refuses if a sign-off on a twin of your member could neither be met nor lifted afterwards.
     `identity rotate` stops a lost or stolen key too, and keeps the identity.
     """
     signing = connection.signing_for(name)
-    if not force and [each.name for each in signing.signers] == [name]:
+    if not force and [signer.name for signer in signing.signers] == [name]:
         _check_others_remain(name, signing)
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         if asking_terms():
-            if not force:
-                await check_revocation(session_of(ledger), [name], None)
-            with settled([name]):
-                await ask(ledger, [operations.revoke_identity(name)])
+            await ask(ledger, [await ledger.identities.prepare_revocation(name, force=force)])
         return await ledger.identities.revoke(name, force=force)
 
     receipt = signing.run(work) if force else signing.run_up_to_date(work)
-    print_answer(receipt, f"Revoked {name} in block {receipt.height}.")
+    return Answer(receipt, f"Revoked {name} in block {receipt.height}.", is_bare=True)
 
 
 def _check_others_remain(name: str, connection: Connection) -> None:
     """Warns an admin who revokes itself, and asks a person: nothing shows that another can sign."""
-    now = connection.run(lambda ledger: session_of(ledger).read(read_consortium))
-    admins = [each.identity(it) for each in now.consortium.members for it in each.admins]
-    others = [each for each in admins if each != name and member_of(each) == name.partition("/")[0]]
+    # One node's word does for a warning, and is there even while nothing is certified.
+    now = replace(connection, verify=False).run(lambda ledger: ledger.consortium())
+    member = now.consortium.member(MemberName(name.partition("/")[0]))
+    admins = [member.identity(admin) for admin in member.admins] if member else []
+    others = [admin for admin in admins if admin != name]
     if name in admins and others:
         text = (
             f"You are revoking yourself. Unless somebody has the key of {' or '.join(others)}, your"
             " member is locked out for ever. To be sure, let that admin sign this."
         )
         warn([Finding("ADMIN_LEAVES", text, identity=name)])
-        if sys.stdin.isatty() and not wants_json():
+        if sys.stdin.isatty() and can_prompt():
             confirm(f"Revoke {name}?", "revoked")
 
 
@@ -259,7 +251,9 @@ twinledger identity rotate utility/admin --out new.key --ssh-agent admin.pub --d
 )
 @key_source_options
 @writing_options
-def rotate(name: str, out: Path, in_file: bool, source: KeySource, connection: Connection) -> None:
+def rotate(
+    name: str, out: Path, in_file: bool, source: KeySource, connection: Connection
+) -> Answer:
     """Gives an identity another key; the old one can no longer sign.
 
     An admin of the member signs, or the identity itself. The new key is written before it takes
@@ -270,7 +264,7 @@ def rotate(name: str, out: Path, in_file: bool, source: KeySource, connection: C
         raise click.UsageError("--in-file makes a key; --ssh-agent and --pkcs11 name one")
     signing = connection.signing_for(name)
     was_external = any(
-        each.name == name and isinstance(each.key, ExternalKey) for each in signing.signers
+        signer.name == name and isinstance(signer.key, ExternalKey) for signer in signing.signers
     )
     if was_external and not (source.is_external or in_file):
         raise click.UsageError(
@@ -287,12 +281,9 @@ def rotate(name: str, out: Path, in_file: bool, source: KeySource, connection: C
         f"refused, use the new one in {out} (public key {created.public_key.hex()})"
     )
     receipt = submit_new_key(signing.run, work, delete=out.unlink, advice=advice)
-    if wants_json():
-        print_json(receipt)
-    else:
-        where = source.describe(out)
-        click.echo(f"{name} has another key since block {receipt.height}; it is {where}.")
-        click.echo("Put that file where the old key was, and keep the old key under another name")
-        click.echo(
-            f"until `{next_command(Step.LIST_IDENTITIES)}` shows {created.public_key.hex()}."
-        )
+    lines = [
+        f"{name} has another key since block {receipt.height}; it is {source.describe(out)}.",
+        "Put that file where the old key was, and keep the old key under another name",
+        f"until `{next_command(Step.LIST_IDENTITIES)}` shows {created.public_key.hex()}.",
+    ]
+    return Answer(receipt, lines, is_bare=True)

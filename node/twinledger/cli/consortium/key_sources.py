@@ -8,8 +8,9 @@ from typing import Any, Final, NamedTuple
 
 import click
 
+from twinledger.cli.shell.answers import narrate
 from twinledger.cli.shell.asking.options import refuse_to_ask
-from twinledger.cli.shell.output import print_warnings, wants_json
+from twinledger.cli.shell.output import warning_lines
 from twinledger.cli.shell.passphrases import ask_pin, new_passphrase, sealed_option
 from twinledger.client import Identity
 from twinledger.core.ledger import names
@@ -61,8 +62,8 @@ class KeySource:
                 raise LedgerError(Code.KEY_UNSUITABLE, f"it is already the key of {other.name}")
         proof = created.key_proof
         created.save(out, new_passphrase(out, self.sealed))
-        if self.agent_key is not None and not wants_json():
-            print_warnings([_FORWARDING])
+        if self.agent_key is not None:
+            narrate(warning_lines([_FORWARDING]), err=True)
         return NewKey(created.public_key, proof)
 
     def describe(self, out: Path) -> str:

@@ -5,9 +5,10 @@ from pathlib import Path
 import click
 
 from twinledger.cli.consortium.key_sources import KeySource, key_source_options
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_fields, print_json, wants_json
+from twinledger.cli.shell.output import fields_text
 from twinledger.system.files import platform
 
 
@@ -21,7 +22,7 @@ twinledger keygen utility/deputy --pkcs11 'pkcs11:object=deputy?module-path=/usr
 @click.argument("identity", metavar="MEMBER/NAME")
 @click.option("--out", type=FILE, help="Where to write it. [default: MEMBER.NAME.key]")
 @key_source_options
-def keygen(identity: str, out: Path | None, source: KeySource) -> None:
+def keygen(identity: str, out: Path | None, source: KeySource) -> Answer:
     """Makes a key for a person or device, in a file that only you can read.
 
     MEMBER is your company's name in the consortium; MEMBER/NAME is the identity that will sign with
@@ -40,7 +41,4 @@ def keygen(identity: str, out: Path | None, source: KeySource) -> None:
         "key_proof": created.key_proof.hex(),
         "file": str(out),
     }
-    if wants_json():
-        print_json(fields)
-    else:
-        print_fields(fields.items())
+    return Answer(fields, fields_text(fields.items()))

@@ -1,23 +1,18 @@
-"""Renders plans and proposals as text and as JSON."""
+"""Renders plans, their reviews and proposals as text and as JSON."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import asdict
 from typing import Any, Final
 
-import click
-
-from twinledger.cli.consortium.upgrading import pending_text
+from twinledger.cli.consortium.upgrading import pending_text, readiness_json, readiness_text
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.output import (
-    print_fields,
-    print_json,
-    print_table,
+    fields_text,
+    table_text,
     time_text,
-    wants_json,
-    warnings_json,
 )
-from twinledger.client import ConsortiumState, TransactionReceipt
-from twinledger.client.internal.governing import namespace_holders, plan_warnings
+from twinledger.client import ChangeReview, ConsortiumState, TransactionReceipt
 from twinledger.consensus import NodeId
 from twinledger.core.consortium.files.join_file import JoinFile
 from twinledger.core.consortium.governance import allowances
@@ -33,10 +28,9 @@ from twinledger.core.consortium.governance.proposals import Proposal, Status
 from twinledger.core.consortium.members import Consortium
 from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
-from twinledger.core.ledger.json_form import record_to_json, to_json
+from twinledger.core.ledger.json_form import record_to_json
 from twinledger.core.ledger.untrusted import legible_quote
 from twinledger.core.proofs.wording.proposals import meaning, setting_value
-from twinledger.system.warning import warn
 
 _OUTCOMES: Final = {
     "PROPOSED": "Proposal {} is made, with your approval.",
@@ -47,51 +41,40 @@ _OUTCOMES: Final = {
 }
 
 
-def print_outcome(
-    receipt: TransactionReceipt, change: Change | None = None, warnings: Sequence[str] = ()
-) -> None:
-    """Prints the outcome of a proposal or a vote on a change, and what comes next.
+def outcome_answer(receipt: TransactionReceipt, change: Change | None = None) -> Answer:
+    """Returns the outcome of a proposal or of a vote on a change, and what comes next."""
+    return Answer(receipt, _outcome_lines(receipt, change))
 
-    The `warnings` are for JSON; a person has seen them before the vote.
-    """
-    if wants_json():
-        print_json(to_json(receipt) | warnings_json(warnings))
-        return
+
+def _outcome_lines(receipt: TransactionReceipt, change: Change | None) -> Iterator[str]:
     event = receipt.events[0]
-    text = f"{_OUTCOMES[event.kind].format(event.subject)} (block {receipt.height})"
+    if event.kind == "PROPOSAL_PASSED" and isinstance(change, ChangeProtocol):
+        yield f"Proposal {event.subject} has passed. (block {receipt.height})"
+        if change.activation_height > receipt.height + 1:
+            yield pending_text(change)
+        return
+    yield f"{_OUTCOMES[event.kind].format(event.subject)} (block {receipt.height})"
     if event.kind == "PROPOSED":
         vote = next_command(Step.VOTE, number=event.subject)
-        text += f"\nOthers vote with --approve or --reject, or see the plan with neither: {vote}"
-        text += f"\nTo take it back: {next_command(Step.WITHDRAW, number=event.subject)}"
-    elif event.kind == "PROPOSAL_PASSED" and isinstance(change, ChangeProtocol):
-        text = f"Proposal {event.subject} has passed. (block {receipt.height})"
-        if change.activation_height > receipt.height + 1:
-            text += f"\n{pending_text(change)}"
-    click.echo(text)
+        yield f"Others vote with --approve or --reject, or see the plan with neither: {vote}"
+        yield f"To take it back: {next_command(Step.WITHDRAW, number=event.subject)}"
 
 
-def print_before_vote(lines: Iterable[str], warnings: Iterable[Finding]) -> None:
-    """Prints on standard error what is about to be approved or rejected; nothing with --json."""
-    if not wants_json():
-        click.echo("\n".join(lines), err=True)
-        warn(warnings)  # the SDK finds some of them again, and each is printed once
-
-
-def way_back_lines(planned: Plan) -> list[str]:
+def way_back_text(planned: Plan) -> str:
     """Returns how a change can be taken back once it has passed, or that it cannot."""
     match planned.change:
         case ChangeRules() if allowances.settings_in(planned.change):
-            return ["Another vote can change the allowance, or end it."]
+            return "Another vote can change the allowance, or end it."
         case ChangeRules(rules, limits):
             old = asdict(planned.before.rules) | asdict(planned.before.limits)
             settings = [f"{name}={old[name]}" for name, _ in (*rules, *limits)]
             command = next_command(Step.PROPOSE_RULES, settings=settings)
-            return [f"Another vote can restore the old values: {command}"]
+            return f"Another vote can restore the old values: {command}"
         case GrantNamespaces():
-            return ["Another vote can give the namespaces back."]
+            return "Another vote can give the namespaces back."
         case AdmitMember():
-            return ["Only a removal can take this back, and it ends the member's name for ever."]
-    return ["Once it has passed, it cannot be taken back."]
+            return "Only a removal can take this back, and it ends the member's name for ever."
+    return "Once it has passed, it cannot be taken back."
 
 
 def reason_lines(reason: str) -> list[str]:
@@ -111,9 +94,9 @@ def change_text(change: Change) -> str:
     return " ".join(text for text in values if text != "-")
 
 
-def print_basis(now: ConsortiumState) -> None:
-    """Prints to standard error which height and which nodes an answer or a vote is based on."""
-    click.echo(f"{now.basis[0].upper()}{now.basis[1:]}.", err=True)
+def basis_text(now: ConsortiumState) -> str:
+    """Says which height and which nodes an answer or a vote is based on."""
+    return f"{now.basis[0].upper()}{now.basis[1:]}."
 
 
 def basis_json(now: ConsortiumState) -> dict[str, Any]:
@@ -136,8 +119,10 @@ def change_json(change: Change) -> dict[str, Any]:
     return dict(change_value(change))
 
 
-def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
+def review_json(review: ChangeReview) -> dict[str, Any]:
     """Returns a plan as JSON: before and after, the approvals needed, and the risks."""
+    planned, answering = review.planned, review.answering
+    nodes = {"nodes": readiness_json(review.readiness)} if review.readiness else {}
     return {
         "plan": planned.hash,
         "ground": planned.ground,
@@ -146,7 +131,9 @@ def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
         "before": _side_json(planned.before, answering),
         "after": _side_json(planned.after, answering),
         "meaning": meaning(planned.change, planned.before),
-        "warnings": plan_warnings(planned, answering),
+        "warnings": review.warnings,
+        **nodes,
+        "voids": review.voids,
     }
 
 
@@ -166,11 +153,22 @@ def _side_json(consortium: Consortium, answering: Collection[NodeId]) -> dict[st
     }
 
 
-def print_plan(planned: Plan, answering: Collection[NodeId], warnings: Iterable[str]) -> None:
-    """Prints a plan in words, and as a table of before and after."""
-    click.echo("\n".join([*meaning(planned.change, planned.before), ""]))
+def review_lines(review: ChangeReview) -> Iterator[str]:
+    """Yields a plan, the nodes that are ready for it, and the way back."""
+    yield from plan_lines(review.planned, review.answering, review.plan_warnings)
+    if review.readiness:
+        yield f"\n{readiness_text(review.readiness)}"
+    yield f"\n{way_back_text(review.planned)}"
+
+
+def plan_lines(
+    planned: Plan, answering: Collection[NodeId], warnings: Iterable[str]
+) -> Iterator[str]:
+    """Yields a plan in words, and as a table of before and after."""
+    yield from meaning(planned.change, planned.before)
+    yield ""
     before, after = _side_json(planned.before, answering), _side_json(planned.after, answering)
-    print_fields(
+    yield fields_text(
         [
             *((name, _value_text(value)) for name, value in change_json(planned.change).items()),
             ("plan", planned.hash.hex()),
@@ -178,8 +176,8 @@ def print_plan(planned: Plan, answering: Collection[NodeId], warnings: Iterable[
         ]
     )
     for warning in warnings:
-        click.echo(f"Warning: {warning}")
-    click.echo()
+        yield f"Warning: {warning}"
+    yield ""
     rows = [
         (name.replace("_", " "), _text(before[name]), _text(after[name]))
         for name in before
@@ -191,7 +189,11 @@ def print_plan(planned: Plan, answering: Collection[NodeId], warnings: Iterable[
         for name, value in before[part].items()
         if value != after[part][name]
     ]
-    print_table(("", "BEFORE", "AFTER"), [*rows, *numbers, *namespace_holders(planned)])
+    holders = [
+        (namespace, old or "nobody", new or "nobody")
+        for namespace, old, new in planned.namespace_holders()
+    ]
+    yield table_text(("", "BEFORE", "AFTER"), [*rows, *numbers, *holders])
 
 
 def _text(value: Any) -> str:
@@ -216,51 +218,32 @@ def meaning_of(proposal: Proposal, now: ConsortiumState, time_us: int) -> list[s
     return meaning(proposal.change, now.consortium if is_open else None)
 
 
-def replacement_warnings(
-    consortium: Consortium, old: NodeId, new: NodeId, answering: Collection[NodeId]
-) -> list[str]:
-    """Returns warnings if a replacement needs one of its two nodes because others are down."""
-    quorums, warnings = Quorums.of(consortium), []
-    others = set(answering) - {old, new}
-    if old in answering and len(others.intersection(quorums.nodes)) < quorums.ordering:
-        warnings.append(
-            f"Keep {old} running until {new} votes: without it too few nodes are left to order."
-        )
-    missing = quorums.certifying - len(others.intersection(quorums.cosigning))
-    if missing > 0:
-        warnings.append(
-            f"Start {new} as soon as this is done. Nothing new can be certified before {missing} "
-            "more of the members' nodes are up."
-        )
-    return warnings
-
-
 def _value_text(value: Any) -> str:
     if isinstance(value, dict):
         return " ".join(f"{name}={number}" for name, number in value.items()) or "-"
     return " ".join(value) if isinstance(value, list) else str(value)
 
 
-def print_proposals(proposals: list[Proposal], now: ConsortiumState, time_us: int) -> None:
-    """Prints one proposal per line, and whether an open one can still pass.
+def proposals_text(proposals: list[Proposal], now: ConsortiumState, time_us: int) -> str:
+    """Returns one proposal per line, and whether an open one can still pass.
 
     Args:
         proposals: The proposals.
         now: The consortium.
         time_us: The current time in microseconds since 1970, which is close to the block time.
     """
-    print_table(
+    return table_text(
         ("NUMBER", "STATUS", "CHANGE", "PROPOSER", "APPROVE", "REJECT", "UNTIL"),
         [
             (
-                each.number,
-                now.status_of(each, time_us),
-                change_text(each.change),
-                each.proposer,
-                ", ".join(member for member, vote in each.votes.items() if vote),
-                ", ".join(member for member, vote in each.votes.items() if not vote) or "-",
-                time_text(each.expires_at_us),
+                proposal.number,
+                now.status_of(proposal, time_us),
+                change_text(proposal.change),
+                proposal.proposer,
+                ", ".join(member for member, vote in proposal.votes.items() if vote),
+                ", ".join(member for member, vote in proposal.votes.items() if not vote) or "-",
+                time_text(proposal.expires_at_us),
             )
-            for each in proposals
+            for proposal in proposals
         ],
     )

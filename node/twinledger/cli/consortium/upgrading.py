@@ -5,21 +5,14 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_answer, spinner
-from twinledger.client import Ledger
-from twinledger.client.internal.governing import (
-    FILLER_BLOCKS,
-    Readiness,
-    ask_readiness,
-    fill_blocks,
-    last_filler,
-)
+from twinledger.cli.shell.output import spinner
+from twinledger.client import Readiness
 from twinledger.core.consortium.governance.changes import ChangeProtocol
-from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
+from twinledger.core.consortium.governance.protocol import Protocol
 from twinledger.core.ledger.catalogue.steps import Step
-from twinledger.core.ledger.errors import Code, LedgerError
 
 force_option: Final = click.option(
     "--force", is_flag=True, help="Go on although too few nodes are ready for the new protocol."
@@ -30,35 +23,25 @@ force_option: Final = click.option(
 @click.option(
     "--blocks",
     type=click.IntRange(1),
-    default=FILLER_BLOCKS,
+    default=10_000,
     show_default=True,
     help="The most blocks to make.",
 )
 @force_option
 @writing_options
-def activate(blocks: int, force: bool, connection: Connection) -> None:
+def activate(blocks: int, force: bool, connection: Connection) -> Answer:
     """Makes blocks until the protocol that the members agreed on begins.
 
     A ledger makes blocks only when somebody writes, so an idle one never reaches the agreed height.
     Each of these blocks holds one transaction that is rejected and changes nothing.
     """
-
-    async def work(ledger: Ledger) -> tuple[Protocol, int]:
-        now = await ledger.consortium(allow_uncertified=True)
-        protocol, height = now.protocol or Protocol(), max(now.height, await ledger.linearize())
-        last = last_filler(protocol.version, protocol.activation_height)
-        if height < last:
-            if not force:
-                (await ask_readiness(ledger, now.consortium, protocol.version)).require_enough()
-            height = await fill_blocks(ledger, height, last, blocks)
-        elif protocol == GENESIS_PROTOCOL:
-            raise LedgerError(Code.PROTOCOL_TOO_OLD, "no newer one is agreed on")
-        return protocol, height
-
     with spinner("Making blocks ..."):
-        protocol, height = connection.run_up_to_date(work)
-    text = protocol_text(protocol, height)
-    print_answer({"height": height, **protocol_json(protocol, height)}, text)
+        reached = connection.run_up_to_date(
+            lambda ledger: ledger.governance.activate(blocks_max=blocks, force=force)
+        )
+    protocol, height = reached.protocol, reached.height
+    record = {"height": height, **protocol_json(protocol, height)}
+    return Answer(record, protocol_text(protocol, height))
 
 
 def protocol_json(protocol: Protocol | None, height: int) -> dict[str, Any]:
@@ -100,7 +83,8 @@ def readiness_json(readiness: Readiness) -> list[dict[str, Any]]:
 def readiness_text(readiness: Readiness) -> str:
     """Returns a line for each node."""
     return "\n".join(
-        f"{node} is {'not ' if obstacle else ''}ready for protocol {readiness.version}"
-        + (f": it {obstacle}." if obstacle else ".")
+        f"{node} is not ready for protocol {readiness.version}: it {obstacle}."
+        if obstacle
+        else f"{node} is ready for protocol {readiness.version}."
         for node, obstacle in readiness.obstacles.items()
     )

@@ -9,11 +9,11 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger
-from twinledger.client.internal.connection import bearer_token
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.heads.checkpoint import head_of, origin_of
 from twinledger.core.ledger.heads.cosignature import verifier_key
 from twinledger.core.ledger.read_token import LIFETIME_US, TILES_METHOD
+from twinledger.system.credentials.identity import bearer_token
 
 
 @exampled_command(

@@ -1,5 +1,6 @@
 """`twinledger rule add|accept|disable`: the commands with which admins change rules."""
 
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -8,12 +9,13 @@ import click
 
 from twinledger.cli.rules.checking import (
     checked_json,
-    exit_with_problems,
     file_argument,
-    print_rule_warnings,
+    problems_answer,
+    rule_warning_lines,
 )
-from twinledger.cli.rules.reading import print_text_and_needs, scope_text, twin_option
+from twinledger.cli.rules.reading import text_and_needs_lines, twin_option
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer, narrate
 from twinledger.cli.shell.asking.options import ask, asking_terms, submit
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import rules_consent_option
@@ -21,11 +23,9 @@ from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
     explains,
-    print_json,
-    print_notes,
-    print_sentence,
-    print_warnings,
-    wants_json,
+    note_lines,
+    sentence,
+    warning_lines,
     warnings_json,
 )
 from twinledger.client import (
@@ -37,11 +37,9 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.internal.governing import commitments, rule_addition
-from twinledger.core.inputs.findings import Finding, findings
+from twinledger.core.inputs.findings import Finding
 from twinledger.core.ledger.catalogue.steps import Step
-from twinledger.core.ledger.errors import Code, LedgerError
-from twinledger.core.twins.rules.records import require_offered
+from twinledger.core.proofs.wording.rule_terms import commitments, idle_text, scope_text
 from twinledger.system.warning import warn
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -68,60 +66,71 @@ twinledger rule add service.rule --accept --devnet D
 @writing_options
 def add(
     file: Path, offer_to: tuple[str, ...], accept: bool, dry_run: bool, connection: Connection
-) -> None:
+) -> Answer:
     """Checks a rule, and adds it as the next version of its name. Every identity can read it.
 
     It binds no twin until the twin's owner accepts this version. If the newest version has the same
     text and offer already, nothing is added, so you can run it again.
     """
+    member = _member(connection)
 
     async def work(ledger: Ledger) -> tuple[AddedRule, str, list[Finding]]:
         if asking_terms():
-            await ask(ledger, await rule_addition(ledger.rules, file, offer_to, accept=accept))
+            changes = await ledger.rules.prepare_addition(file, offer_to=offer_to, accept=accept)
+            await ask(ledger, changes)
         outcome = await ledger.rules.add(file, offer_to=offer_to, accept=accept, dry_run=dry_run)
-        definition = outcome.checked.definition
-        idle = await _idle_warnings(ledger, outcome.id, definition) if outcome.accepted else []
-        who = "" if outcome.accepted else await _who_accepts(ledger, outcome, _member(connection))
-        return outcome, who, idle
+        if outcome.accepted:
+            return outcome, "", await _idle_warnings(ledger, outcome)
+        return outcome, await _who_accepts(ledger, outcome, member), []
 
     try:
         outcome, advice, warnings = connection.run_up_to_date(work)
     except InvalidRule as invalid:
-        exit_with_problems(invalid.problems, file)
+        return problems_answer(invalid, file)
     checked = outcome.checked  # the SDK has warned of its pitfalls
-    lesser = replace(
-        checked, warnings=tuple(e for e in checked.warnings if e not in checked.pitfalls)
-    )
-    if wants_json():
-        content = checked_json(lesser)
-        content |= warnings_json([*content["warnings"], *warnings])
-        facts = {"id": outcome.id, "added": outcome.added, "accepted": outcome.accepted}
-        print_json(facts | {"offered_to": outcome.offered_to, "receipt": outcome.receipt} | content)
-        return
-    print_rule_warnings(lesser, file)
-    _print_added(outcome, advice, connection, dry_run)
-    print_warnings(warnings)
+    lesser = [warning for warning in checked.warnings if warning not in checked.pitfalls]
+    checked = replace(checked, warnings=tuple(lesser))
+    narrate(rule_warning_lines(checked, file), err=True)
+    record = {
+        "id": outcome.id,
+        "added": outcome.added,
+        "accepted": outcome.accepted,
+        "offered_to": outcome.offered_to,
+        "receipt": outcome.receipt,
+        **checked_json(checked),
+    }
+    record |= warnings_json([*map(str, lesser), *warnings])
+    lines = _added_lines(outcome, advice, member, dry_run=dry_run)
+    return Answer(record, lines, remarks=warning_lines(warnings))
 
 
-def _print_added(outcome: AddedRule, advice: str, connection: Connection, dry_run: bool) -> None:
+def _added_lines(outcome: AddedRule, advice: str, member: str, *, dry_run: bool) -> Iterator[str]:
     checked = outcome.checked
-    if not outcome.added:
-        text = f"{outcome.id} is on the ledger already, with the same content."
-        click.echo("\n".join([text, *checked.notes]))
+    if outcome.added:
+        yield f"{'Would add' if dry_run else 'Added'} {outcome.id}."
+        yield from note_lines(*checked.notes)
     else:
-        click.echo(f"{'Would add' if dry_run else 'Added'} {outcome.id}.")
-        print_notes(*checked.notes)
+        yield f"{outcome.id} is on the ledger already, with the same content."
+        yield from checked.notes
     if outcome.accepted:
-        _print_binding(outcome.id, checked.definition, connection, dry_run)
-        if terms := [it for it in checked.text.splitlines() if it.startswith(_TERM_WORDS)]:
-            click.echo(f"Its terms: {'; '.join(terms)}.")
-        print_notes(*commitments(checked.definition, _member(connection)))
+        yield _binding_text(outcome.id, checked.definition, member, dry_run=dry_run)
+        if terms := [line for line in checked.text.splitlines() if line.startswith(_TERM_WORDS)]:
+            yield f"Its terms: {'; '.join(terms)}."
+        yield from note_lines(*commitments(checked.definition, member))
     if outcome.offered_to or (outcome.offered_to == () and (not outcome.accepted or explains())):
-        click.echo(_offer_text(outcome.offered_to, _member(connection)))
-    if advice and not dry_run:
-        click.echo(advice)
+        yield _offer_text(outcome.offered_to, member)
     if dry_run:
-        click.echo(_UNCHANGED)
+        yield _UNCHANGED
+    elif advice:
+        yield advice
+
+
+async def _idle_warnings(ledger: Ledger, outcome: AddedRule) -> list[Finding]:
+    """Returns a warning if the rule would bind no twin."""
+    definition = outcome.checked.definition
+    if (await ledger.rules.rights(outcome.id, definition)).twins:
+        return []
+    return [Finding("RULE_IS_IDLE", idle_text(definition), rule=outcome.id)]
 
 
 def _offer_text(offered_to: tuple[str, ...], member: str) -> str:
@@ -141,7 +150,8 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
     command = next_command(Step.ACCEPT_RULE, rule=version)
     if offered_to != () and not (await ledger.rules.rights(version, definition)).twins:
         command = next_command(Step.ACCEPT_RULE, rule=version, profile="THEIR_PROFILE")
-    command += " --grant-writes" * definition.second.writes_without_grant
+    if definition.second.writes_without_grant:
+        command += " --grant-writes"
     if not definition.twin_id:
         if offered_to == ():
             return f"It binds your company's twins once an admin accepts this version: {command}"
@@ -162,7 +172,7 @@ async def _who_accepts(ledger: Ledger, outcome: AddedRule, member: str) -> str:
 @dry_run_option
 @rules_consent_option
 @writing_options
-def accept(name: str, grant_writes: bool, dry_run: bool, connection: Connection) -> None:
+def accept(name: str, grant_writes: bool, dry_run: bool, connection: Connection) -> Answer:
     """Binds your company's twins by one version of a rule, in place of any other version.
 
     It prints the rule and what it may do; to read that first, use --dry-run. The version may be
@@ -170,24 +180,14 @@ def accept(name: str, grant_writes: bool, dry_run: bool, connection: Connection)
     offered to your company. If the version that it replaces has parties, they must agree: use --ask
     or --also-sign.
     """
+    member = _member(connection)
 
-    async def work(ledger: Ledger) -> tuple[RuleRecord, TransactionReceipt | None, list[Finding]]:
-        record = await ledger.rules.get(name)
-        if "@" not in name and record.latest > 1:
-            show = Step.SHOW_RULE.inline(rule=record.id)
-            detail = f"{record.name} has {record.latest} versions, so name one, as in {record.id}"
-            raise LedgerError(Code.BAD_REQUEST, f"{detail}. To read that one: {show}")
-        if record.parties_left:
-            raise LedgerError(Code.MEMBER_NOT_FOUND, f"the parties of {record.id}, so it has ended")
-        if record.disabled:
-            raise LedgerError(Code.RULE_WITHDRAWN, record.id)
-        require_offered(record.id, record.offered_to, _member(connection))
-        if not wants_json():
-            print_text_and_needs(record)
-            click.echo()
-        warnings = await _check_warnings(ledger, record)
-        warnings += await _idle_warnings(ledger, record.id, record.definition)
-        if _member(connection) in record.accepted_by:
+    async def work(ledger: Ledger) -> tuple[RuleRecord, TransactionReceipt | None, Sequence[str]]:
+        record = await ledger.rules.offered(name)
+        narrate(text_and_needs_lines(record))
+        narrate("")
+        warnings = await ledger.rules.review(record)
+        if member in record.accepted_by:
             warn(await ledger.rules.pitfalls(record.id))
             return record, None, warnings
         grants = record.writes_without_grant and (grant_writes or dry_run)
@@ -195,50 +195,22 @@ def accept(name: str, grant_writes: bool, dry_run: bool, connection: Connection)
         return record, await _submit(ledger, operation, dry_run), warnings
 
     record, receipt, warnings = connection.run_up_to_date(work)
-    if wants_json():
-        terms = [*commitments(record.definition, record.member)]
-        facts = {"id": record.id, "text": record.text, "commitments": terms, "receipt": receipt}
-        print_json({**facts, "warnings": [], **warnings_json(warnings)})
-        return
-    _print_binding(record.id, record.definition, connection, dry_run)
+    lines = [_binding_text(record.id, record.definition, member, dry_run=dry_run)]
     if dry_run and record.writes_without_grant and not grant_writes:
-        click.echo("It writes without a grant, so accepting it needs --grant-writes.")
+        lines.append("It writes without a grant, so accepting it needs --grant-writes.")
     if receipt is None:
-        click.echo(_UNCHANGED)
-    print_warnings(warnings)
+        lines.append(_UNCHANGED)
+    terms = [*commitments(record.definition, record.member)]
+    facts = {"id": record.id, "text": record.text, "commitments": terms, "receipt": receipt}
+    return Answer(facts | {"warnings": []}, lines, warnings)
 
 
-def _print_binding(
-    version: str, definition: RuleDefinition, connection: Connection, dry_run: bool
-) -> None:
-    member, scope = _member(connection), scope_text(definition)
+def _binding_text(version: str, definition: RuleDefinition, member: str, *, dry_run: bool) -> str:
+    scope = scope_text(definition)
     twins = f"{scope} while {member} owns it" if definition.twin_id else f"its twins of the {scope}"
-    verbs = ("would accept", "would bind") if dry_run else ("has accepted", "binds")
-    click.echo(f"{member} {verbs[0]} {version}, which {verbs[1]} {twins}.")
-
-
-async def _check_warnings(ledger: Ledger, record: RuleRecord) -> list[Finding]:
-    """Returns the findings of a check, apart from the problems and pitfalls that the SDK gives."""
-    try:
-        checked = await ledger.rules.check(record.text)
-    except InvalidRule:
-        return []
-    except LedgerError as error:
-        if error.code not in (Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND):
-            raise
-        return [Finding("RULE_IS_IDLE", error.summary, rule=record.id)]
-    lesser = [each for each in checked.warnings if each not in checked.pitfalls]
-    texts = (f"line {each.line} of the rule: {each.message}" for each in lesser)
-    return findings("RULE_PITFALL", texts, rule=record.id)
-
-
-async def _idle_warnings(ledger: Ledger, version: str, definition: RuleDefinition) -> list[Finding]:
-    """Returns a warning if the rule would bind no twin."""
-    if (await ledger.rules.rights(version, definition)).twins:
-        return []
-    twin = scope_text(definition) if definition.twin_id else f"twin of the {scope_text(definition)}"
-    text = f"Your company owns no active {twin}, so it does nothing yet."
-    return [Finding("RULE_IS_IDLE", text, rule=version)]
+    if dry_run:
+        return f"{member} would accept {version}, which would bind {twins}."
+    return f"{member} has accepted {version}, which binds {twins}."
 
 
 @exampled_command(
@@ -259,7 +231,7 @@ twinledger rule disable maker/service --everywhere --devnet D --as maker/admin
 @writing_options
 def disable(
     name: str, everywhere: bool, twin_id: str | None, dry_run: bool, connection: Connection
-) -> None:
+) -> Answer:
     """Frees your company's twins from a rule. What it has done so far stays.
 
     Without --everywhere you can accept it again later. Twins that the rule has followed stay bound
@@ -277,15 +249,12 @@ def disable(
         return rule, await _submit(ledger, operation, dry_run)
 
     rule, receipt = connection.run_up_to_date(work)
-    if wants_json():
-        facts = {"name": rule, "everywhere": everywhere, "twin": twin_id, "receipt": receipt}
-        print_json(facts | warnings_json([]))
-        return
     whom = twin_id or ("every member" if everywhere else f"the twins of {_member(connection)}")
+    text = f"Disabled {rule} for {whom}."
     if dry_run:
-        print_sentence(f"Would disable {rule} for {whom}. {_UNCHANGED}")
-    else:
-        print_sentence(f"Disabled {rule} for {whom}.")
+        text = f"Would disable {rule} for {whom}. {_UNCHANGED}"
+    record = {"name": rule, "everywhere": everywhere, "twin": twin_id, "receipt": receipt}
+    return Answer(record, sentence(text))
 
 
 async def _submit(ledger: Ledger, operation: Operation, dry_run: bool) -> TransactionReceipt | None:

@@ -1,50 +1,42 @@
 """`twinledger rule check`: checks and explains a rule's file, with a ledger or offline."""
 
 import functools
-import textwrap
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any
 
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer, narrate
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import explains, print_json, print_notes, print_table, wants_json
-from twinledger.client import InvalidDocuments
-from twinledger.client.dtdl.parser import parse
-from twinledger.client.internal.governing import read_rule_file
-from twinledger.client.internal.writing import read_documents
-from twinledger.client.rule_text import (
-    Checked,
-    InvalidRule,
-    Problem,
-    check_rule,
-    models_named,
-    outline,
+from twinledger.cli.shell.output import (
+    explains,
+    note_lines,
+    table_text,
 )
+from twinledger.client import Checked, InvalidRule
+from twinledger.client import offline as offline_calls
 from twinledger.core.ledger.catalogue.steps import Step
-from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.proofs.wording.phrases import plural
-from twinledger.core.twins.models.naming import ModelNames
 
 file_argument = click.argument("file", type=FILE)
 
 
-def _unless_offline(with_ledger: Callable[..., None]) -> Callable[..., None]:
+def _unless_offline(with_ledger: Callable[..., Answer]) -> Callable[..., Answer]:
     """Checks without a ledger if the options ask for it, so that none needs to be named."""
 
     @functools.wraps(with_ledger)
-    def either(file: Path, models: tuple[Path, ...], offline: bool, **options: Any) -> None:
+    def either(file: Path, models: tuple[Path, ...], offline: bool, **options: Any) -> Answer:
         try:
             if offline or models:
-                _print_checked(_check_offline(file, models), file)
-            else:
-                with_ledger(file=file, **options)
+                known = offline_calls.check_models(*models).models
+                return _checked_answer(offline_calls.check_rule(file, models=known), file)
+            return with_ledger(file=file, **options)
         except InvalidRule as invalid:
-            exit_with_problems(invalid.problems, file)
+            return problems_answer(invalid, file)
 
     return either
 
@@ -65,45 +57,32 @@ twinledger rule check service.rule --models machine.json
 @click.option("--offline", is_flag=True, help="Ask no ledger, for a rule that names no model.")
 @_unless_offline
 @connection_options
-def check(file: Path, connection: Connection) -> None:
+def check(file: Path, connection: Connection) -> Answer:
     """Checks a rule against its model, and explains what it would do. Changes nothing.
 
     It prints the rule as the ledger would show it; with --explain, also the type of each value. A
     text that names no edition gets the newest that the ledger has; without a ledger, the oldest
     that fits it. Exits 1 if there are problems.
     """
-    _print_checked(connection.run(lambda ledger: ledger.rules.check(file)), file)
-    if not wants_json():
-        click.echo(f"To put it on the ledger: {next_command(Step.ADD_RULE, rule_file=file)}")
+    checked = connection.run(lambda ledger: ledger.rules.check(file))
+    advice = f"To put it on the ledger: {next_command(Step.ADD_RULE, rule_file=file)}"
+    return _checked_answer(checked, file, advice)
 
 
-def _check_offline(file: Path, model_files: Sequence[Path]) -> Checked:
-    text = read_rule_file(file)
-    documents, _ = read_documents(model_files)
-    parsed = parse(documents)
-    if parsed.problems:
-        raise InvalidDocuments(parsed.problems)
-    models = {each.id: each for each in parsed.models}
-    for model_id in models_named(outline(text, ModelNames(models))):
-        if model_id not in models:
-            raise LedgerError(Code.BAD_REQUEST, f"no file of --models has the model {model_id}")
-    checked = check_rule(text, models=models)
-    checked.require_valid()
-    return checked
-
-
-def _print_checked(checked: Checked, file: Path) -> None:
-    if wants_json():
-        print_json(checked_json(checked))
-        return
-    click.echo("\n".join([checked.text, "", *checked.explanation, ""]))
-    print_notes(*checked.notes)
-    if checked.types and explains():
-        print_table(("VALUE", "TYPE"), checked.types)
-        click.echo()
-    print_rule_warnings(checked, file)
+def _checked_answer(checked: Checked, file: Path, *advice: str) -> Answer:
+    narrate(_explanation_lines(checked))
+    narrate(rule_warning_lines(checked, file), err=True)
     warnings = plural(len(checked.warnings), "warning")
-    click.echo(f"No problems, {warnings}." if checked.warnings else "No problems.")
+    verdict = f"No problems, {warnings}." if checked.warnings else "No problems."
+    return Answer(checked_json(checked), [verdict, *advice], is_bare=True)
+
+
+def _explanation_lines(checked: Checked) -> Iterator[str]:
+    yield from [checked.text, "", *checked.explanation, ""]
+    yield from note_lines(*checked.notes)
+    if checked.types and explains():
+        yield table_text(("VALUE", "TYPE"), checked.types)
+        yield ""
 
 
 def checked_json(checked: Checked) -> dict[str, Any]:
@@ -115,25 +94,17 @@ def checked_json(checked: Checked) -> dict[str, Any]:
         "notes": checked.notes,
         "types": [{"text": text, "type": name} for text, name in checked.types],
         "problems": [],
-        "warnings": [str(each) for each in checked.warnings],
+        "warnings": [str(warning) for warning in checked.warnings],
     }
 
 
-def print_rule_warnings(checked: Checked, file: Path) -> None:
-    """Prints the warnings about a rule's file on standard error."""
-    for warning in checked.warnings:
-        click.echo(f"Warning: {_with_excerpt(warning, file)}", err=True)
+def rule_warning_lines(checked: Checked, file: Path) -> list[str]:
+    """Returns the warnings about a rule's file, each with an excerpt."""
+    return [f"Warning: {warning.in_file(str(file))}" for warning in checked.warnings]
 
 
-def exit_with_problems(problems: Sequence[Problem], file: Path) -> NoReturn:
-    """Prints the problems of a rule's file and exits with 1."""
-    if wants_json():
-        print_json({"problems": list(problems)})
-    else:
-        count = plural(len(problems), "problem")
-        click.echo("\n".join([*(_with_excerpt(each, file) for each in problems), f"{count}."]))
-    click.get_current_context().exit(1)
-
-
-def _with_excerpt(problem: Problem, file: Path) -> str:
-    return f"{file}:{problem}\n{textwrap.indent(problem.excerpt, '    ')}"
+def problems_answer(invalid: InvalidRule, file: Path) -> Answer:
+    """Returns the problems of a rule's file, with the exit code 1."""
+    lines = [problem.in_file(str(file)) for problem in invalid.problems]
+    lines.append(f"{plural(len(invalid.problems), 'problem')}.")
+    return Answer({"problems": invalid.problems}, lines, exit_code=1, is_bare=True)

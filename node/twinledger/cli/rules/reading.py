@@ -2,43 +2,41 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.completion import complete_twin_id
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
     explains,
-    print_fields,
-    print_json,
-    print_sentence,
-    print_table,
+    fields_text,
+    sentence,
+    table_text,
     time_text,
-    wants_json,
 )
 from twinledger.client import Ledger, RuleRecord, TwinRule
-from twinledger.client.internal.governing import (
-    REFUSED_TWINS,
-    Need,
-    coming_with,
-    implied_rights,
-    mechanics,
-    needs_of,
-    obligations,
-)
-from twinledger.client.internal.reading import RuleVersion
-from twinledger.client.rule_text.explaining import protection_sentences
 from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.escapes import escape_twin_id
 from twinledger.core.ledger.untrusted import printable
-from twinledger.core.twins.models.naming import is_free_label
+from twinledger.core.proofs.wording.rule_terms import (
+    REFUSED_TWINS,
+    acts_on_each,
+    coming_with,
+    mechanics,
+    obligations,
+    protection_sentences,
+    scope_text,
+)
+from twinledger.core.twins.rules.needs import Need, implied_rights, needs_of
 from twinledger.core.twins.rules.printing import offer_text, print_protected
 from twinledger.core.twins.rules.well_formed import read_definition
-from twinledger.v1.rule_pb2 import RuleDefinition
+
+RuleVersion: TypeAlias = RuleRecord | TwinRule
 
 _COLUMNS: Final = ("RULE", "KIND", "EDITION", "FOR", "TERMS")
 _HEADER_WORDS: Final = ("rule ", "for ", "edition ")
@@ -68,19 +66,15 @@ twinledger rule list --twin pump-7 --devnet D
 )
 @twin_option("Only the rules that bind this twin, in the order in which they run.")
 @connection_options
-def list_rules(twin_id: str | None, connection: Connection) -> None:
+def list_rules(twin_id: str | None, connection: Connection) -> Answer:
     """Lists each rule's newest version, and the older ones that members have accepted."""
     if twin_id is not None:
-        _print_of_twin(twin_id, connection.run(lambda ledger: ledger.rules.of_twin(twin_id)))
-        return
+        rules = connection.run(lambda ledger: ledger.rules.of_twin(twin_id))
+        return Answer({"twin": twin_id, "rules": rules}, _of_twin_text(twin_id, rules))
     records = connection.collect(lambda ledger: ledger.rules.list())
-    if wants_json():
-        print_json({"rules": records})
-    elif records:
-        rows = [(*_row(each), _acceptors(each)) for each in records]
-        print_table((*_COLUMNS, "ACCEPTED BY"), rows)
-    else:
-        click.echo("There are no rules.")
+    rows = [(*_row(record), _acceptors(record)) for record in records]
+    text = table_text((*_COLUMNS, "ACCEPTED BY"), rows) if rows else "There are no rules."
+    return Answer({"rules": records}, text)
 
 
 def _row(rule: RuleVersion) -> tuple[object, ...]:
@@ -88,20 +82,22 @@ def _row(rule: RuleVersion) -> tuple[object, ...]:
 
 
 def _terms(rule: RuleVersion) -> str | None:
-    parties = [f"ends only with {', '.join(rule.parties)}"] * bool(rule.parties)
-    protects = [f"protects {print_protected(rule.protects)}"] * bool(rule.parties)
-    writes = ["writes without a grant"] * rule.writes_without_grant
-    return "; ".join(["follows the twin"] * rule.follows + parties + protects + writes) or None
+    terms = []
+    if rule.follows:
+        terms.append("follows the twin")
+    if rule.parties:
+        terms.append(f"ends only with {', '.join(rule.parties)}")
+        terms.append(f"protects {print_protected(rule.protects)}")
+    if rule.writes_without_grant:
+        terms.append("writes without a grant")
+    return "; ".join(terms) or None
 
 
-def _print_of_twin(twin_id: str, rules: Sequence[TwinRule]) -> None:
-    if wants_json():
-        print_json({"twin": twin_id, "rules": rules})
-    elif rules:
-        rows = [(*_row(each), _ground(each), _progress(each)) for each in rules]
-        print_table((*_COLUMNS, "BINDS IT AS", "ON EACH"), rows)
-    else:
-        print_sentence(f"No rule binds {twin_id}.")
+def _of_twin_text(twin_id: str, rules: Sequence[TwinRule]) -> str:
+    if not rules:
+        return sentence(f"No rule binds {twin_id}.")
+    rows = [(*_row(rule), _ground(rule), _progress(rule)) for rule in rules]
+    return table_text((*_COLUMNS, "BINDS IT AS", "ON EACH"), rows)
 
 
 def _ground(rule: TwinRule) -> str:
@@ -124,7 +120,7 @@ twinledger rule show maker/recall --twin lot-7 --devnet D
 @click.argument("name", metavar="NAME[@VERSION]")
 @twin_option("Show the version that binds this twin, and how many related twins it has reached.")
 @connection_options
-def show(name: str, twin_id: str | None, connection: Connection) -> None:
+def show(name: str, twin_id: str | None, connection: Connection) -> Answer:
     """Shows a version of a rule, by default the newest: its text, its needs, and whom it binds.
 
     The text is printed from what the nodes execute, so it has none of the file's comments.
@@ -133,19 +129,23 @@ def show(name: str, twin_id: str | None, connection: Connection) -> None:
     async def work(ledger: Ledger) -> tuple[RuleRecord, list[RuleRecord], TwinRule | None]:
         record = await ledger.rules.get(name)
         of_twin = () if twin_id is None else await ledger.rules.of_twin(twin_id)
-        binding = next((each for each in of_twin if each.name == record.name), None)
+        binding = next((rule for rule in of_twin if rule.name == record.name), None)
         if binding and "@" not in name and binding.id != record.id:
             record = await ledger.rules.get(binding.id)
-        listed = [each async for each in ledger.rules.list(record.name)]
-        return record, [each for each in listed if each.version != record.version], binding
+        versions = [version async for version in ledger.rules.list(record.name)]
+        return record, [other for other in versions if other.version != record.version], binding
 
     record, others, binding = connection.run(work)
-    if wants_json():
-        of_twin = {} if twin_id is None else {"twin": twin_id, "binding": binding}
-        print_json(record.to_json() | {"other_versions": others} | of_twin)
-        return
+    of_twin = {} if twin_id is None else {"twin": twin_id, "binding": binding}
+    document = record.to_json() | {"other_versions": others} | of_twin
+    return Answer(document, _version_lines(record, others, twin_id, binding))
+
+
+def _version_lines(
+    record: RuleRecord, others: Sequence[RuleRecord], twin_id: str | None, binding: TwinRule | None
+) -> Iterator[str]:
     authors = printable(",".join(record.origin.authors))
-    print_fields(
+    yield fields_text(
         [
             ("version", f"{record.id}, of {record.latest}"),
             ("added", f"by {authors} at {time_text(record.origin.block_time_us)}"),
@@ -154,18 +154,17 @@ def show(name: str, twin_id: str | None, connection: Connection) -> None:
             ("terms", printable(_terms(record) or "none")),
             ("offered to", printable(offer_text(record.offered_to))),
             ("accepted by", _acceptors(record)),
-            *((f"version {each.version}", _binds(each)) for each in others),
+            *((f"version {other.version}", f"accepted by {_acceptors(other)}") for other in others),
             *(() if twin_id is None else _twin_fields(twin_id, record, binding)),
         ]
     )
-    click.echo()
-    print_text_and_needs(record)
+    yield ""
+    yield from text_and_needs_lines(record)
     if binding and binding.progress and binding.progress.failed:
-        click.echo()
-        print_sentence(f"{REFUSED_TWINS}.")
+        yield f"\n{REFUSED_TWINS}."
     if binding and binding.progress and not binding.progress.finished:
         trigger = next_command(Step.TRIGGER_RULE, rule=binding.name, twin=twin_id)
-        click.echo(f"\nThe members' mirrors continue it. So can an admin or auditor: {trigger}")
+        yield f"\nThe members' mirrors continue it. So can an admin or auditor: {trigger}"
 
 
 def _twin_fields(
@@ -178,32 +177,33 @@ def _twin_fields(
         yield "binds it", f"no, {binding.id} does"
     else:
         yield "binds it", f"yes, as {_ground(binding)}"
-        if any(each.set.each or each.send.each for each in record.definition.when.actions):
+        if acts_on_each(record.definition):
             unknown = "it has not fired, or you may not read that relationship"
             yield "on each", _progress(binding) or unknown
 
 
-def print_coming(twin_id: str, rules: Sequence[RuleVersion]) -> None:
-    """Prints the rules that follow a twin to its new owner."""
-    print_sentence(f"{coming_with(twin_id, len(rules))}, and the new owner agrees by signing.")
+def coming_lines(twin_id: str, rules: Sequence[RuleVersion]) -> Iterator[str]:
+    """Yields the rules that follow a twin to its new owner."""
+    coming = coming_with(printable(twin_id), len(rules))
+    yield sentence(f"{coming}, and the new owner agrees by signing.")
     for rule in rules:
-        print_following(rule)
+        yield from following_lines(rule)
 
 
-def print_following(rule: RuleVersion) -> None:
-    """Prints the terms and the behaviour of a rule that follows a twin, whatever its scope."""
-    click.echo(f"{rule.id}:")
+def following_lines(rule: RuleVersion) -> Iterator[str]:
+    """Yields the terms and the behaviour of a rule that follows a twin, whatever its scope."""
+    yield f"{rule.id}:"
     if explains():
-        print_text_and_needs(rule)
+        yield from text_and_needs_lines(rule)
         return
-    lines = [it for it in rule.text.splitlines() if not it.startswith(_HEADER_WORDS)]
-    for line in (*lines, *protection_sentences(rule.definition)):
-        click.echo(f"  {printable(line)}")
+    body = [line for line in rule.text.splitlines() if not line.startswith(_HEADER_WORDS)]
+    for line in (*body, *protection_sentences(rule.definition)):
+        yield f"  {printable(line)}"
 
 
-def print_text_and_needs(rule: RuleVersion) -> None:
-    """Prints a version's text, all that it may do to the twins that it binds, and its terms."""
-    click.echo(rule.text.rstrip())
+def text_and_needs_lines(rule: RuleVersion) -> Iterator[str]:
+    """Yields a version's text, all that it may do to the twins that it binds, and its terms."""
+    yield rule.text.rstrip()
     terms = [*obligations(rule.definition, rule.member)]
     if (details := [*mechanics(rule.definition)]) and explains():
         terms += details
@@ -213,7 +213,8 @@ def print_text_and_needs(rule: RuleVersion) -> None:
         ("An owner should know:", terms),
     ):
         if lines:
-            click.echo("\n".join(["", heading, *(f"  {printable(line)}" for line in lines)]))
+            yield f"\n{heading}"
+            yield from (f"  {printable(line)}" for line in lines)
 
 
 def _rights(needs: Iterable[Need], on_each: str = "") -> Iterator[str]:
@@ -222,7 +223,7 @@ def _rights(needs: Iterable[Need], on_each: str = "") -> Iterator[str]:
         verb = "send" if permission.name == "COMMAND" else str(permission.name).lower()
         twin = "each twin" if relationship == on_each and verb != "read" else "the twin"
         target = f" of {twin} that is related by {relationship}" if relationship else ""
-        yield f"{verb} {', '.join(each.path for each in group)}{target}"
+        yield f"{verb} {', '.join(need.path for need in group)}{target}"
 
 
 def _powers(rule: RuleVersion) -> Iterator[str]:
@@ -235,18 +236,7 @@ def _powers(rule: RuleVersion) -> Iterator[str]:
         yield "reject every change after which this is not true"
 
 
-def scope_text(definition: RuleDefinition) -> str:
-    """Returns the twins that a rule is for, such as `twin ID`, `label NAME` or `model ID`."""
-    twin_id, subtypes = definition.twin_id, " and subtypes" * definition.second.subtypes
-    kind = "label" if is_free_label(definition.model) else "model"
-    return printable(f"twin {twin_id}" if twin_id else f"{kind} {definition.model}{subtypes}")
-
-
 def _acceptors(record: RuleRecord) -> str:
     if record.parties_left:
         return "nobody (ended: its parties have left)"
     return "nobody (disabled)" if record.disabled else ", ".join(record.accepted_by) or "nobody"
-
-
-def _binds(record: RuleRecord) -> str:
-    return f"accepted by {_acceptors(record)}"

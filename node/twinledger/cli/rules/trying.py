@@ -7,17 +7,16 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.mirror.asking import mirror_reader
+from twinledger.cli.mirror.asking import MirrorReader, mirror_reader
 from twinledger.cli.mirror.options import Files, mirror_options
-from twinledger.cli.rules.checking import exit_with_problems
+from twinledger.cli.rules.checking import problems_answer
 from twinledger.cli.shell import arguments
+from twinledger.cli.shell.answers import Answer, narrate
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, wants_json
-from twinledger.client.internal.governing import read_rule_file
-from twinledger.client.rule_text import InvalidRule
+from twinledger.client import InvalidRule
 from twinledger.core.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.core.ledger.untrusted import printable
 from twinledger.core.proofs.wording import phrases
@@ -25,6 +24,7 @@ from twinledger.mirror.causes.answers import RuleInput
 from twinledger.mirror.reading.paging import PAGE_MAX
 from twinledger.mirror.trials.answers import OutcomeKind, Trial, TrialEpisode, UncheckedStretch
 from twinledger.mirror.trials.replaying import try_rule
+from twinledger.system.files.user_files import read_rule_file
 
 _VERSION: Final = re.compile(r"([^/]+/)?[^/]+@[0-9]+")
 _HEADLINES: Final = {
@@ -92,7 +92,7 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
     help="List at most so many outcomes, and so many episodes; all are counted.",
 )
 @mirror_options
-def try_command(file: Path, connection: Connection, files: Files, **options: Any) -> None:
+def try_command(file: Path, connection: Connection, files: Files, **options: Any) -> Answer:
     """Shows when a rule would have acted in the past, what it would have done, and its episodes.
 
     Name a file, or a version on the ledger, such as one that another member offers you. It reads
@@ -108,38 +108,43 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
         try:
             trial = mirror.ask(try_rule, text, **options)
         except InvalidRule as invalid:
-            exit_with_problems(invalid.problems, file)
-        if wants_json():
-            print_json(trial)
-            return
-        _print(trial)
-        if trial.unseen_samples or trial.late_samples:
-            changed: dict[str, Any] = {"each_sample": True, "as_recorded": False, "limit": 1}
-            singly = mirror.ask(try_rule, text, **options | changed)
-            click.echo(f"With --each-sample: {_total(singly)}")
-        elif trial.twins_by_own_times and not trial.each_sample:
-            changed = {"as_recorded": True, "limit": 1}
-            recorded = mirror.ask(try_rule, text, **options | changed)
-            if recorded.twins == trial.twins and _total(recorded) != _total(trial):
-                click.echo(f"With --as-recorded: {_total(recorded)}")
+            return problems_answer(invalid, file)
+        narrate(_trial_lines(trial))
+        narrate(_comparison_lines(mirror, trial, text, options))
+    return Answer(trial, is_bare=True)
 
 
-def _print(trial: Trial) -> None:
-    click.echo(trial.text.rstrip() + "\n")
+def _comparison_lines(
+    mirror: MirrorReader, trial: Trial, text: str, options: dict[str, Any]
+) -> Iterator[str]:
+    """Repeats a trial by the other clock or sample by sample, if that could change its total."""
+    if trial.unseen_samples or trial.late_samples:
+        changed: dict[str, Any] = {"each_sample": True, "as_recorded": False, "limit": 1}
+        singly = mirror.ask(try_rule, text, **options | changed)
+        yield f"With --each-sample: {_total(singly)}"
+    elif trial.twins_by_own_times and not trial.each_sample:
+        changed = {"as_recorded": True, "limit": 1}
+        recorded = mirror.ask(try_rule, text, **options | changed)
+        if recorded.twins == trial.twins and _total(recorded) != _total(trial):
+            yield f"With --as-recorded: {_total(recorded)}"
+
+
+def _trial_lines(trial: Trial) -> Iterator[str]:
+    yield trial.text.rstrip() + "\n"
     for outcome in trial.outcomes:
         twin = with_own_names(outcome.twin_id)
         source = "by a trigger" if outcome.triggered else f"block {outcome.height}"
         cause = f"{phrases.moment(outcome.time_us)}, {twin} ({source})"
-        click.echo(f"{cause}: {_HEADLINES[outcome.verdict]}")
+        yield f"{cause}: {_HEADLINES[outcome.verdict]}"
         for line in (*map(_input_text, outcome.inputs), *outcome.sentences):
-            click.echo(f"  {printable(line)}")
+            yield f"  {printable(line)}"
     if trial.count > len(trial.outcomes):
-        click.echo(f"... and {trial.count - len(trial.outcomes):,} more; see --limit.")
-    click.echo(("\n" if trial.outcomes else "") + _total(trial))
-    for line in _episode_lines(trial):
-        click.echo(printable(line))
-    for note in trial.notes:
-        click.echo(printable(note))
+        yield f"... and {trial.count - len(trial.outcomes):,} more; see --limit."
+    if trial.outcomes:
+        yield ""
+    yield _total(trial)
+    yield from map(printable, _episode_lines(trial))
+    yield from map(printable, trial.notes)
 
 
 def _total(trial: Trial) -> str:
@@ -164,33 +169,40 @@ def _episode_lines(trial: Trial) -> Iterator[str]:
         rest = f", {trial.lasting_episodes:,} of them long enough"
     if count:
         yield f"Its condition held in {phrases.plural(count, 'episode')}{rest}:"
-    for it in trial.episodes:
-        figures = [phrases.plural(round(it.minutes), "minute") + " or more" * (it.end_us is None)]
-        if it.peak is not None:
-            figures.append(f"peak {phrases.rounded(it.peak)} {it.unit}".rstrip())
-        figures += [phrases.plural(it.gaps, "gap")] * (it.gaps > 0)
-        if not it.lasted and over_total is None:
-            figures.append("too short" + " so far" * (it.end_us is None))
-        elif not it.confirmed:
-            figures.append("unconfirmed")
-        yield f"  {_stretch(it)}: {', '.join(figures)}"
+    for episode in trial.episodes:
+        figures = _episode_figures(episode, is_added_up=over_total is not None)
+        yield f"  {_stretch(episode)}: {', '.join(figures)}"
     if count > len(trial.episodes):
         yield f"  ... and {count - len(trial.episodes):,} more; see --limit."
     if trial.not_checked:
         yield "Not checked for episodes:"
-        yield from (f"  {_stretch(it)}: {it.reason}" for it in trial.not_checked)
+        yield from (f"  {_stretch(gap)}: {gap.reason}" for gap in trial.not_checked)
 
 
-def _stretch(it: TrialEpisode | UncheckedStretch) -> str:
-    end = "" if it.end_us is None else f" to {phrases.moment(it.end_us)}"
-    return f"{with_own_names(it.twin_id)}, from {phrases.moment(it.start_us)}{end}"
+def _episode_figures(episode: TrialEpisode, *, is_added_up: bool) -> Iterator[str]:
+    is_open = episode.end_us is None
+    minutes = phrases.plural(round(episode.minutes), "minute")
+    yield f"{minutes} or more" if is_open else minutes
+    if episode.peak is not None:
+        yield f"peak {phrases.rounded(episode.peak)} {episode.unit}".rstrip()
+    if episode.gaps:
+        yield phrases.plural(episode.gaps, "gap")
+    if not episode.lasted and not is_added_up:
+        yield "too short so far" if is_open else "too short"
+    elif not episode.confirmed:
+        yield "unconfirmed"
 
 
-def _input_text(each: RuleInput) -> str:
-    if not each.known:
-        return f"{each.key} is not known"
-    before = phrases.value(each.before) if each.had_value else "nothing"
-    after = phrases.value(each.after) if each.has_value else "nothing"
-    return f"{each.key} " + (
-        f"was {after}" if before == after else f"went from {before} to {after}"
-    )
+def _stretch(stretch: TrialEpisode | UncheckedStretch) -> str:
+    end = "" if stretch.end_us is None else f" to {phrases.moment(stretch.end_us)}"
+    return f"{with_own_names(stretch.twin_id)}, from {phrases.moment(stretch.start_us)}{end}"
+
+
+def _input_text(read: RuleInput) -> str:
+    if not read.known:
+        return f"{read.key} is not known"
+    before = phrases.value(read.before) if read.had_value else "nothing"
+    after = phrases.value(read.after) if read.has_value else "nothing"
+    if before == after:
+        return f"{read.key} was {after}"
+    return f"{read.key} went from {before} to {after}"

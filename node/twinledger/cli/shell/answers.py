@@ -82,6 +82,12 @@ def warn_programs(findings: Iterable[Finding]) -> None:
         warn(findings)
 
 
+def warn_people(findings: Iterable[Finding]) -> None:
+    """Gives people the findings that `--json` has in the record itself."""
+    if not wants_json():
+        warn(findings)
+
+
 async def for_people[Result](read: Callable[[], Awaitable[Result]], default: Result) -> Result:
     """Makes a read that only the text needs. With `--json` it returns `default` instead."""
     return default if wants_json() else await read()

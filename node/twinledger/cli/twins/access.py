@@ -6,7 +6,8 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.rules.reading import print_coming
+from twinledger.cli.rules.reading import coming_lines
+from twinledger.cli.shell.answers import narrate
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.asking.options import asking_terms, is_buyer
 from twinledger.cli.shell.completion import twin_argument
@@ -384,7 +385,7 @@ def transfer(
         if versions and wants_json():
             warn([sale_warning(twin_id, new_owner, versions)])
         elif versions and (not asking_terms() or is_buyer(ledger, new_owner) or explains()):
-            print_coming(twin_id, [await ledger.rules.get(each) for each in versions])
+            narrate(coming_lines(twin_id, [await ledger.rules.get(each) for each in versions]))
             click.echo()
         sale = build(rules=versions, grant_writes=any(it.writes_without_grant for it in coming))
         return await submit_or_simulate(ledger, [sale], dry_run=dry_run)

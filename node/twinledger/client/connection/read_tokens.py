@@ -2,7 +2,6 @@
 
 import asyncio
 import time
-from base64 import urlsafe_b64encode
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -29,12 +28,6 @@ _RENEW_SECONDS: Final = 20.0
 _PROTOCOL: Final = (PROTOCOL_METADATA_KEY, str(NEWEST_VERSION))
 
 Metadata = tuple[tuple[str, str | bytes], ...]
-
-
-def bearer_token(identity: Identity, chain_id: bytes, node: str, method: str, now_us: int) -> str:
-    """Returns a token for HTTP's ``Authorization: Bearer`` header: base64url without padding."""
-    token = make_token(identity.key, identity.name, chain_id, node, method, now_us)
-    return urlsafe_b64encode(token).decode().rstrip("=")
 
 
 @dataclass(slots=True)

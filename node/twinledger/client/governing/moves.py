@@ -5,13 +5,13 @@ import socket
 from contextlib import suppress
 from typing import Final
 
-from twinledger.client.node_addresses import NodeAddress, new_addresses, node_faults
 from twinledger.core.consortium.governance.plan import Quorums
 from twinledger.core.consortium.members import Consortium
 from twinledger.core.inputs.findings import Finding, findings
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.core.ledger.names import host_and_port
 from twinledger.system.credentials.diagnosis import probe
+from twinledger.system.node_addresses import NodeAddress, new_addresses, node_faults
 
 _CONNECT_SECONDS: Final = 2.0
 
@@ -29,7 +29,8 @@ async def check_move(
     faults, warnings = node_faults(before, after), []
     for new in [] if faults else new_addresses(before, after):
         fault, is_silent = await asyncio.to_thread(_try, before, new, uses_tls)
-        faults += [fault] * bool(fault)
+        if fault:
+            faults.append(fault)
         if is_silent:
             warnings.append(
                 f"{new.node.node_id} does not answer at {new.text} yet. Until it does,"
@@ -44,7 +45,7 @@ def _try(before: Consortium, new: NodeAddress, uses_tls: bool) -> tuple[str, boo
     """Returns what else answers at an address, and whether the node is not seen there."""
     if not uses_tls:
         return "", not _accepts(new.text)
-    own = [each.der for each in new.node.certificates]
+    own = [certificate.der for certificate in new.node.certificates]
     handshake = probe(new.text, own, None)
     if handshake.certificate in own:
         if new.kind == "client" and handshake.disconnected:  # only peers need a certificate
@@ -52,7 +53,7 @@ def _try(before: Consortium, new: NodeAddress, uses_tls: bool) -> tuple[str, boo
         return "", False
     if not handshake.answered:  # a proxy or a load balancer may wait for the node
         return "", True
-    owners = {it.der: node.node_id for _, node in before.nodes for it in node.certificates}
+    owners = {known.der: node.node_id for _, node in before.nodes for known in node.certificates}
     other = owners.get(handshake.certificate or b"", "another service")
     return f"{new.text} would be {new}, but {other} answers there", False
 
@@ -75,7 +76,7 @@ def _meanwhile(after: Consortium, new: NodeAddress) -> str:
     if len(quorums.nodes) > quorums.ordering:
         return "it is cut off from the other nodes"
     return (
-        "the other node reaches it only at its old address, and one of release 1.1.0 or older not"
-        " at all, which stops the ledger. If the address is wrong, keep the node at its old one, or"
-        " start it there again, and take the change back (docs/operations/replace.md)"
+        "the other node reaches it only at its old address. If the address is wrong, keep the node"
+        " at its old one, or start it there again, and take the change back"
+        " (docs/operations/replace.md)"
     )

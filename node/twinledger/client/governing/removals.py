@@ -5,14 +5,13 @@ from collections.abc import Iterator
 from contextlib import aclosing
 from typing import Final
 
-from twinledger.client.ledger import Ledger, session_of
+from twinledger.client.connection.session import Session
+from twinledger.client.content.contents import Contents
 from twinledger.client.plans.consequences.cache import RuleCache
-from twinledger.client.plans.consequences.governance import answering_in
 from twinledger.client.plans.consequences.needed_parties import losses_without
 from twinledger.client.plans.consequences.rule_changes import of_removal
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.consensus import NodeId
 from twinledger.core.consortium.governance.changes import Change, RemoveMember
 from twinledger.core.inputs.findings import Finding, Weight, findings
 from twinledger.core.ledger.errors import LedgerError
@@ -23,23 +22,18 @@ _LISTING_SECONDS: Final = 30.0
 """How long a member's paths are listed: its own node could send pages without end."""
 
 
-async def answering_nodes(ledger: Ledger) -> frozenset[NodeId]:
-    """Returns the nodes that are up, as seen by the connected node."""
-    return answering_in(await ledger.status())
-
-
-async def removal_warnings(ledger: Ledger, change: Change) -> list[Finding]:
+async def removal_warnings(session: Session, content: Contents, change: Change) -> list[Finding]:
     """Returns warnings about all that needs a member that is to be removed."""
     if not isinstance(change, RemoveMember):
         return []
-    session, member = session_of(ledger), change.member
+    member = change.member
     warnings = (await losses_without(session, [member])).warnings()
     async with best_effort(session, None):
         reads = PlainReads(session)
         rules = RuleCache(session, reads)
         await rules.refresh(0.0)
         warnings += await of_removal(rules, member)
-    alone, shared, unchecked = await _held_by(ledger, member)
+    alone, shared, unchecked = await _held_by(session, content, member)
     return [
         *warnings,
         *findings("HOLDER_LEAVES", _held_warnings(member, alone, shared)),
@@ -47,9 +41,11 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[Finding]:
     ]
 
 
-async def replaced_content_warnings(ledger: Ledger, member: str) -> list[Finding]:
+async def replaced_content_warnings(
+    session: Session, content: Contents, member: str
+) -> list[Finding]:
     """Returns a warning if a member's new node could fetch some content from no other holder."""
-    alone, _, unchecked = await _held_by(ledger, member)
+    alone, _, unchecked = await _held_by(session, content, member)
     text = (
         f"{member} is the only holder of {first_few(alone)}. That is lost unless you move the old"
         " node's folders content and content-keys to the new one before it starts, or restore them"
@@ -58,7 +54,9 @@ async def replaced_content_warnings(ledger: Ledger, member: str) -> list[Finding
     return [Finding("HOLDER_LEAVES", text), *unchecked] if alone else unchecked
 
 
-async def _held_by(ledger: Ledger, member: str) -> tuple[list[str], list[str], list[Finding]]:
+async def _held_by(
+    session: Session, content: Contents, member: str
+) -> tuple[list[str], list[str], list[Finding]]:
     """Returns what a member holds alone and with others, and a warning if that is not all."""
     alone: list[str] = []
     shared: list[str] = []
@@ -66,13 +64,13 @@ async def _held_by(ledger: Ledger, member: str) -> tuple[list[str], list[str], l
     try:
         async with (
             asyncio.timeout(_LISTING_SECONDS),
-            aclosing(ledger.content.held_by(member)) as paths,
+            aclosing(content.held_by(member)) as paths,
         ):
             async for held in paths:
                 name = f"{held.path.removeprefix('reported/')} of {held.twin_id}"
                 (shared if held.other_holders else alone).append(name)
             request = ListHeldRequest(member=member)
-            page = await session_of(ledger).read(
+            page = await session.read(
                 lambda node, seconds: node.content.ListHeld(request, timeout=seconds)
             )
             for names, count in ((alone, page.sole_collections), (shared, page.shared_collections)):

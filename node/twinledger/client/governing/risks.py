@@ -2,15 +2,14 @@
 
 from collections.abc import Collection
 
-from twinledger.client.node_addresses import node_warnings
 from twinledger.client.plans.consequences.governance import limit_warnings
 from twinledger.consensus import NodeId
 from twinledger.core.consortium.governance.changes import GrantNamespaces
 from twinledger.core.consortium.governance.plan import Plan, Quorums
 from twinledger.core.consortium.members import Consortium
-from twinledger.core.consortium.namespaces import holder_of
 from twinledger.core.consortium.rules import default_quorum
 from twinledger.core.inputs.findings import Finding, findings
+from twinledger.system.node_addresses import node_warnings
 
 
 def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[Finding]:
@@ -27,8 +26,8 @@ def namespace_warnings(planned: Plan) -> list[str]:
     """Returns warnings if a change takes ids from a member, or gives more or less than it seems."""
     warnings = [
         f"{before} could no longer register models under {namespace}."
-        for namespace, before, after in namespace_holders(planned)
-        if before != after and holder_of(planned.before, namespace)[1]
+        for namespace, before, after in planned.namespace_holders()
+        if before and before != after
     ]
     if isinstance(planned.change, GrantNamespaces):
         member, granted = planned.change.member, planned.change.namespaces
@@ -42,20 +41,6 @@ def namespace_warnings(planned: Plan) -> list[str]:
         for inner, holder in planned.after.namespaces
         if member not in ("", holder) and f"{inner}:".startswith(f"{outer}:")
     ]
-
-
-def namespace_holders(planned: Plan) -> list[tuple[str, str, str]]:
-    """Returns each namespace of a grant with its holders before and after."""
-    if not isinstance(planned.change, GrantNamespaces):
-        return []
-    return [
-        (each, _holder(planned.before, each), _holder(planned.after, each))
-        for each in planned.change.namespaces
-    ]
-
-
-def _holder(consortium: Consortium, namespace: str) -> str:
-    return holder_of(consortium, namespace)[1] or "nobody"
 
 
 def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[Finding]:
@@ -96,3 +81,22 @@ def certifying_warnings(consortium: Consortium, answering: Collection[NodeId]) -
         " until others are back, or a disqualified key is replaced (docs/operations/evidence.md)."
     )
     return [Finding("QUORUM_AT_RISK", text)] if able < quorums.certifying else []
+
+
+def replacement_warnings(
+    consortium: Consortium, old: NodeId, new: NodeId, answering: Collection[NodeId]
+) -> list[Finding]:
+    """Returns warnings if a replacement needs one of its two nodes because others are down."""
+    quorums, warnings = Quorums.of(consortium), []
+    others = set(answering) - {old, new}
+    if old in answering and len(others.intersection(quorums.nodes)) < quorums.ordering:
+        warnings.append(
+            f"Keep {old} running until {new} votes: without it too few nodes are left to order."
+        )
+    missing = quorums.certifying - len(others.intersection(quorums.cosigning))
+    if missing > 0:
+        warnings.append(
+            f"Start {new} as soon as this is done. Nothing new can be certified before {missing} "
+            "more of the members' nodes are up."
+        )
+    return findings("QUORUM_AT_RISK", warnings)

@@ -6,12 +6,15 @@ from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import NotSigned, Rejected
-from twinledger.client.ledger import Ledger
+from twinledger.client.connection.session import Session
+from twinledger.client.operated_node import OperatedNode
+from twinledger.client.plans.writer import Writer
+from twinledger.client.reading.past import Past
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.core.consortium.governance.changes import ChangeProtocol
+from twinledger.core.consortium.governance.features import FIRST_VERSION
 from twinledger.core.consortium.governance.plan import Quorums
-from twinledger.core.consortium.governance.protocol import MASKED_VERSION
 from twinledger.core.consortium.members import Consortium
 from twinledger.core.inputs.findings import Finding, findings
 from twinledger.core.ledger.canonical import Timestamp
@@ -64,19 +67,17 @@ class Readiness:
             raise LedgerError(Code.NODES_NOT_READY, f"{detail}, but {nodes}")
 
 
-async def ask_readiness(ledger: Ledger, consortium: Consortium, version: int) -> Readiness:
+async def ask_readiness(session: Session, consortium: Consortium, version: int) -> Readiness:
     """Asks every member's node whether it executes a protocol version."""
 
     async def obstacle(node: NodeId) -> str:
         try:
-            status = await ledger.node(node).status(timeout_seconds=_STATUS_SECONDS)
+            status = await OperatedNode(session, node).status(timeout_seconds=_STATUS_SECONDS)
         except NotSigned:
             raise
         except LedgerError as error:
             return f"does not answer ({error.code})"
-        if not status.protocol_versions:
-            return "runs release 1.0.0"
-        newest = max(status.protocol_versions)
+        newest = max(status.protocol_versions, default=FIRST_VERSION)
         return "" if version in status.protocol_versions else f"executes up to protocol {newest}"
 
     quorums = Quorums.of(consortium)
@@ -84,14 +85,14 @@ async def ask_readiness(ledger: Ledger, consortium: Consortium, version: int) ->
     return Readiness(version, dict(zip(quorums.nodes, obstacles, strict=True)), quorums)
 
 
-async def recent_blocks(ledger: Ledger, height: int, span_us: int) -> int:
+async def _recent_blocks(session: Session, past: Past, height: int, span_us: int) -> int:
     """Returns how many blocks up to a height were made within the last `span_us`."""
     with suppress_codes(Code.OUTSIDE_LEDGER):  # the ledger is younger
-        return max(0, height - await ledger.height_at(Timestamp(ledger.now_us - span_us)))
+        return max(0, height - await past.height(Timestamp(session.time.now_us - span_us), None))
     return height
 
 
-async def suggest_height(ledger: Ledger, now: ConsortiumState, version: int) -> int:
+async def suggest_height(session: Session, past: Past, now: ConsortiumState, version: int) -> int:
     """Returns a first block for a protocol version that leaves the members time to vote.
 
     It lies as many blocks ahead as were made in the last three days, or in the last minute if the
@@ -100,18 +101,11 @@ async def suggest_height(ledger: Ledger, now: ConsortiumState, version: int) -> 
     """
     votes = now.plan(ChangeProtocol(version, now.height + 2)).approvals_needed
     span_us = min(_VOTING_US, now.consortium.rules.proposal_lifetime_us) if votes > 1 else MINUTE_US
-    return now.height + await recent_blocks(ledger, now.height, span_us) + votes * _SPARE_BLOCKS
+    recent = await _recent_blocks(session, past, now.height, span_us)
+    return now.height + recent + votes * _SPARE_BLOCKS
 
 
-def last_filler(version: int, activation_height: int) -> int:
-    """Returns the height up to which blocks are made, so that a protocol can be used.
-
-    Release 1.1.0 adds rules under protocol 3 only after its first block.
-    """
-    return activation_height - (version < MASKED_VERSION)
-
-
-async def fill_blocks(ledger: Ledger, height: int, until: int, blocks_max: int) -> int:
+async def fill_blocks(writer: Writer, height: int, until: int, blocks_max: int) -> int:
     """Makes blocks after `height` up to the height `until`, but at most `blocks_max` of them.
 
     A ledger makes a block only for a transaction. Each of these withdraws proposal 0, which does
@@ -121,14 +115,19 @@ async def fill_blocks(ledger: Ledger, height: int, until: int, blocks_max: int) 
         if height >= until:
             break
         try:
-            await ledger.submit(operations.withdraw(0))
+            await writer.commit(operations.withdraw(0), None)
         except Rejected as rejected:
             height = rejected.receipt.height
     return height
 
 
 async def upgrade_warnings(
-    ledger: Ledger, now: ConsortiumState, change: ChangeProtocol, readiness: Readiness, votes: int
+    session: Session,
+    past: Past,
+    now: ConsortiumState,
+    change: ChangeProtocol,
+    readiness: Readiness,
+    votes: int,
 ) -> list[Finding]:
     """Returns warnings about nodes that would stop, and a height that is too near or too far.
 
@@ -136,12 +135,15 @@ async def upgrade_warnings(
     """
     warnings, before = [], f"before block {change.activation_height:,}"
     if readiness.not_ready:
-        stop = "the whole ledger stops" if readiness.stops_ledger else "the ledger goes on without"
         nodes = ", ".join(readiness.not_ready)
-        outcome = stop if readiness.stops_ledger else f"{stop} them"
+        outcome = (
+            "the whole ledger stops"
+            if readiness.stops_ledger
+            else "the ledger goes on without them"
+        )
         warnings.append(f"Unless these nodes are upgraded {before}, {outcome}: {nodes}.")
     ahead = change.activation_height - now.height
-    a_day = await recent_blocks(ledger, now.height, DAY_US)
+    a_day = await _recent_blocks(session, past, now.height, DAY_US)
     pace = f"It is {plural(ahead, 'block')} ahead, and the last day made {a_day:,}."
     if votes > 0 and ahead <= max(votes + 1, a_day // 4):
         warnings.append(f"The vote fails unless it is complete {before}. {pace}")

@@ -12,7 +12,6 @@ from twinledger.client.connection.nodes import RemoteNode as RemoteNode
 from twinledger.client.connection.nodes import endpoints_named as endpoints_named
 from twinledger.client.connection.nodes import endpoints_of as endpoints_of
 from twinledger.client.connection.read_tokens import ReadTokens as ReadTokens
-from twinledger.client.connection.read_tokens import bearer_token as bearer_token
 from twinledger.client.connection.session import TIMEOUT_SECONDS as TIMEOUT_SECONDS
 from twinledger.client.connection.session import SeenHeight as SeenHeight
 from twinledger.client.connection.session import Session as Session

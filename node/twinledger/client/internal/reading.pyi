@@ -4,7 +4,6 @@ from twinledger.client.content.private_paths import TWINS_MAX as TWINS_MAX
 from twinledger.client.content.private_paths import is_within as is_within
 from twinledger.client.content.private_paths import overlap as overlap
 from twinledger.client.content.private_paths import private_paths_of as private_paths_of
-from twinledger.client.reading.best_effort import best_effort as best_effort
 from twinledger.client.reading.best_effort import some as some
 from twinledger.client.reading.plain_reads import PlainReads as PlainReads
 from twinledger.client.reading.series.corrected_hours import FormerSamples as FormerSamples
@@ -22,9 +21,7 @@ from twinledger.client.records.approvals import EXPIRES_SECONDS as EXPIRES_SECON
 from twinledger.client.records.approvals import SIGNATURES_MISSING as SIGNATURES_MISSING
 from twinledger.client.records.approvals import AskingTerms as AskingTerms
 from twinledger.client.records.chain import body_of as body_of
-from twinledger.client.records.evidence import check_for_chain as check_for_chain
 from twinledger.client.records.receipts import approval_runs as approval_runs
 from twinledger.client.records.receipts import possible_notices as possible_notices
 from twinledger.client.records.receipts import without_notices as without_notices
-from twinledger.client.records.rules import RuleVersion as RuleVersion
 from twinledger.client.records.twins import updates_of_block as updates_of_block

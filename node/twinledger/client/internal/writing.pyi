@@ -20,7 +20,6 @@ from twinledger.client.correcting.periods import withdrawals as withdrawals
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED as RECOUNT_NEEDED
 from twinledger.client.custody import HandOverRequest as HandOverRequest
 from twinledger.client.custody import handing_over as handing_over
-from twinledger.client.custody import reason_for as reason_for
 from twinledger.client.custody import reporting as reporting
 from twinledger.client.delivery.courier import Courier as Courier
 from twinledger.client.delivery.dividing import is_violation as is_violation
@@ -55,10 +54,6 @@ from twinledger.client.ledger import sender_of as sender_of
 from twinledger.client.ledger import with_sender as with_sender
 from twinledger.client.ledger import writer_of as writer_of
 from twinledger.client.migrating import Migration as Migration
-from twinledger.client.models import making_private as making_private
-from twinledger.client.models import read_documents as read_documents
-from twinledger.client.models import read_models as read_models
-from twinledger.client.models import registrations as registrations
 from twinledger.client.plans.doubts import doubts as doubts
 from twinledger.client.plans.forms import FORESEEN as FORESEEN
 from twinledger.client.plans.model_names import labels_of as labels_of
@@ -113,5 +108,4 @@ from twinledger.client.sending.write_terms import private_among as private_among
 from twinledger.client.wire import batch_values as batch_values
 from twinledger.client.wire import check_stated_times as check_stated_times
 from twinledger.client.wire import from_message as from_message
-from twinledger.client.wire import request as request
 from twinledger.client.wire import to_message as to_message

@@ -6,14 +6,13 @@ from collections.abc import Iterable, Iterator
 
 from twinledger.client.rule_text.expressions import nodes_of, reads_of
 from twinledger.client.rule_text.model_types import own_path, relationship_of
-from twinledger.core.ledger.errors import LedgerError, invariant
+from twinledger.core.ledger.errors import invariant
 from twinledger.core.ledger.limits import UNITS_US
 from twinledger.core.ledger.untrusted import legible_quote
+from twinledger.core.proofs.wording.rule_terms import protection_sentences
 from twinledger.core.twins.rules.deciding import NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED
-from twinledger.core.twins.rules.definitions import ALARMS, PROTECTABLE, READINGS, RESULTS, SETTINGS
 from twinledger.core.twins.rules.expressions import BEFORE
 from twinledger.core.twins.rules.printing import print_expression, print_path, print_relationship
-from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import (
     Assignment,
     Expression,
@@ -35,13 +34,6 @@ _COMPARISONS = {
 }
 _IN_TIME = {"<": "is before", "<=": "is not after", ">": "is after", ">=": "is not before"}
 _SERIES = "telemetry/"
-_PROTECTED = {
-    READINGS: "Correcting or erasing {parts} {needs}. So does a late sample, except from a party's"
-    " device.",
-    SETTINGS: "Any change of {parts} {needs}.",
-    RESULTS: "Once it has set {parts}, changing or deleting that {needs}.",
-    ALARMS: "Closing the alarm {parts} {needs}.",
-}
 
 
 def explanation(definition: RuleDefinition) -> tuple[str, ...]:
@@ -150,31 +142,6 @@ def _samples(when: When) -> Iterator[str]:
             "Alarms follow the readings however these arrive. For its other actions the duration is"
             " exact only for samples that arrive in the order of time and are not corrected."
         )
-
-
-def protection_sentences(definition: RuleDefinition) -> Iterator[str]:
-    """Yields the meaning of `protects` and `writes without a grant`."""
-    second = definition.second
-    if not second.protects and not second.writes_without_grant:
-        return
-    try:
-        rule = read_definition(definition)
-    except LedgerError:  # its check reports that
-        return
-    parts = {word: ", ".join(map(print_path, rule.protectable(word))) for word in PROTECTABLE}
-    needs = f"needs the consent of {' and '.join(second.parties)}"
-    for word in PROTECTABLE:
-        if word in second.protects and parts[word]:
-            yield _PROTECTED[word].format(parts=parts[word], needs=needs)
-    if second.writes_without_grant:
-        yield (
-            f"It sets {parts[RESULTS]} without a grant, and no denial stops that. Nobody else"
-            " gains a right."
-        )
-    if second.parties and second.writes_without_grant:
-        yield f"A migration, or a sign-off that would stop those writes, {needs}."
-    elif any(parts[word] for word in second.protects if word != ALARMS):
-        yield f"A migration {needs}."
 
 
 def _terms(definition: RuleDefinition) -> Iterator[str]:

@@ -1,5 +1,6 @@
 """Problems in a rule's text, each with its line, its column and a caret under it."""
 
+import textwrap
 from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
 from heapq import nsmallest
@@ -36,6 +37,10 @@ class Problem:
 
     def __str__(self) -> str:
         return f"{self.line}:{self.column}: {self.message}"
+
+    def in_file(self, file_name: str) -> str:
+        """Returns it as a compiler would print it, with the excerpt below."""
+        return f"{file_name}:{self}\n{textwrap.indent(self.excerpt, '    ')}"
 
 
 class InvalidRule(LedgerError):  # noqa: N818 - it is a finding about the text

@@ -1,5 +1,6 @@
 """An identity with its private key, which `credentials.key_files` stores in a file."""
 
+from base64 import urlsafe_b64encode
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -8,6 +9,7 @@ from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.key_file import Purpose
 from twinledger.core.ledger.key_proof import prove_key
 from twinledger.core.ledger.keys import MessageSigner, SigningKey
+from twinledger.core.ledger.read_token import make_token
 from twinledger.system.arguments.checking import checked_fields, checked_methods
 from twinledger.system.credentials.external.key import ExternalKey
 from twinledger.system.credentials.external.reference import KeyReference
@@ -108,3 +110,9 @@ class Identity:
             KeyReference(self.name, self.public_key, self.key.location).write(path)
         else:
             raise unusable(path, "this key is kept elsewhere and cannot be written down")
+
+
+def bearer_token(identity: Identity, chain_id: bytes, node: str, method: str, now_us: int) -> str:
+    """Returns a token for HTTP's ``Authorization: Bearer`` header: base64url without padding."""
+    token = make_token(identity.key, identity.name, chain_id, node, method, now_us)
+    return urlsafe_b64encode(token).decode().rstrip("=")

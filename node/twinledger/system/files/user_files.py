@@ -17,6 +17,7 @@ _TOOL_FOLDERS: Final = frozenset({"node_modules", "site-packages", "__pycache__"
 _SEARCHED_ENTRIES_MAX: Final = 20_000
 _SEARCHED_FILES_MAX: Final = 2_000
 _START_BYTES: Final = 4096
+_RULE_BYTES_MAX: Final = 1 << 20
 _KEY_FIELD: Final = re.compile(rb'"(private_key|sealed_key)":\s*"[0-9a-f]{64}')
 
 
@@ -154,3 +155,15 @@ def replace_file(path: Path, content: bytes) -> None:
         raise LedgerError(Code.CONFIG_INVALID, f"{path} is a key, and keys are never overwritten")
     with errors_naming(path):
         durable.replace(path, content)
+
+
+def read_rule_file(path: Path) -> str:
+    """Returns the text of a rule's file, or raises BAD_REQUEST."""
+    with errors_naming(path, Code.BAD_REQUEST), path.open("rb") as stream:
+        raw = stream.read(_RULE_BYTES_MAX + 1)
+    if len(raw) > _RULE_BYTES_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"{path} is too large for a rule")
+    try:
+        return raw.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise LedgerError(Code.BAD_REQUEST, f"{path} is not text in UTF-8") from None

@@ -3,13 +3,13 @@
 import pytest
 
 from tests.support.consortium.governed import World, admit
-from twinledger.cli.consortium.rendering import (
-    plan_json,
-    print_plan,
-    print_proposals,
+from twinledger.cli.consortium.rendering import plan_lines, proposals_text
+from twinledger.client.governing.risks import (
+    certifying_warnings,
+    plan_warnings,
+    quorum_warnings,
     replacement_warnings,
 )
-from twinledger.client.governing.risks import certifying_warnings, plan_warnings, quorum_warnings
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.core.consortium.governance.changes import (
@@ -47,27 +47,25 @@ def proposal(change: Change, ground: bytes = GROUND, status: Status = Status.OPE
     ],
 )
 def test_an_open_proposal_on_which_no_vote_counts_any_more_is_reported_as_such(
-    made: Proposal, time_us: int, expected: str, capsys: pytest.CaptureFixture[str]
+    made: Proposal, time_us: int, expected: str
 ) -> None:
-    print_proposals([made], NOW, time_us)
-    assert capsys.readouterr().out.splitlines()[1].startswith(f"7       {expected}  ")
+    assert proposals_text([made], NOW, time_us).splitlines()[1].startswith(f"7       {expected}  ")
 
 
-def test_changed_rules_are_displayed_as_they_are_typed(capsys: pytest.CaptureFixture[str]) -> None:
-    print_proposals([proposal(LIFETIME)], NOW, 1)
-    assert "change_rules proposal_lifetime_us=86400000000  maker/admin" in capsys.readouterr().out
+def test_changed_rules_are_displayed_as_they_are_typed() -> None:
+    text = proposals_text([proposal(LIFETIME)], NOW, 1)
+    assert "change_rules proposal_lifetime_us=86400000000  maker/admin" in text
 
 
-def test_a_plan_shows_who_holds_namespaces_and_warns_of_what_is_taken_or_excepted(
-    capsys: pytest.CaptureFixture[str],
-) -> None:
+def test_a_plan_shows_who_holds_namespaces_and_warns_of_what_is_taken_or_excepted() -> None:
     world = World.of(3)
     world.pass_(GrantNamespaces(("dtmi:com:example",), "c"))
     answering = [node.node_id for _, node in world.consortium.nodes]
+    text = ""
     for change in (GrantNamespaces(("dtmi:b:Pump", "dtmi:com"), "a"), admit("com")):
         planned = plan(world.consortium, GENESIS_PROTOCOL, change, 9)
-        print_plan(planned, answering, plan_warnings(planned, answering))
-    lines = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
+        text += "\n".join([*plan_lines(planned, answering, plan_warnings(planned, answering)), ""])
+    lines = [" ".join(line.split()) for line in text.splitlines()]
     assert {"dtmi:b:Pump b a", "dtmi:com nobody a"} <= set(lines)
     lines = [line for line in lines if "certificate of com-1" not in line]  # it is made up
     assert [line for line in lines if line.startswith("Warning")] == [
@@ -90,16 +88,14 @@ def test_every_rule_and_limit_is_explained_with_its_old_and_new_value_in_readabl
 
 
 @pytest.mark.parametrize(("answering", "warned"), [("abcd", False), ("abc", False), ("abd", True)])
-def test_a_plan_warns_when_too_few_could_certify_it(
-    answering: str, warned: bool, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_plan_warns_when_too_few_could_certify_it(answering: str, warned: bool) -> None:
     """Of four members three certify the removal of one, and the one that leaves does not."""
     world = World.of(4)
     planned = plan(world.consortium, GENESIS_PROTOCOL, RemoveMember(MemberName("d")), 9)
     nodes = [NodeId(f"{member}-1") for member in answering]
-    print_plan(planned, nodes, plan_warnings(planned, nodes))
-    assert ("3 nodes must certify this change, and 2 could" in capsys.readouterr().out) == warned
-    assert bool(plan_json(planned, nodes)["warnings"]) == warned
+    text = "\n".join(plan_lines(planned, nodes, plan_warnings(planned, nodes)))
+    assert ("3 nodes must certify this change, and 2 could" in text) == warned
+    assert bool(plan_warnings(planned, nodes)) == warned
 
 
 def test_a_plan_warns_when_those_who_stay_and_answer_could_not_order() -> None:
@@ -153,10 +149,10 @@ def test_the_submitter_of_evidence_learns_if_too_few_are_left_to_certify() -> No
     assert warning.startswith("3 nodes must certify, and 2 can now")
 
 
-def test_the_table_of_a_plan_has_its_settings_in_words(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_table_of_a_plan_has_its_settings_in_words() -> None:
     change = ChangeRules((("certificate_quorum", 6), *LIFETIME.rules))
-    print_plan(plan(World.of(7).consortium, GENESIS_PROTOCOL, change, 9), [], [])
-    rows = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
+    text = "\n".join(plan_lines(plan(World.of(7).consortium, GENESIS_PROTOCOL, change, 9), [], []))
+    rows = [" ".join(line.split()) for line in text.splitlines()]
     raised = "at least 6, or all but one if that is fewer"
     assert f"certificate_quorum the least that is safe {raised}" in rows
     assert "proposal_lifetime_us 7 days 1 day" in rows

@@ -8,7 +8,7 @@ from twinledger.client.operations import rule as access_rule
 from twinledger.client.plans.consequences.cache import first_few, harmless
 from twinledger.client.plans.consequences.excerpt import Excerpt
 from twinledger.client.plans.consequences.faults import LACKS_RIGHT, effect_of_lack, faults
-from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS, needs_of
+from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS
 from twinledger.client.plans.consequences.rulebook import Standing
 from twinledger.client.plans.consequences.terms import kept_content, kept_series
 from twinledger.client.reading.best_effort import some
@@ -22,6 +22,7 @@ from twinledger.core.twins.access_rules import Effect, FleetRule, PolicyPath, Su
 from twinledger.core.twins.fleets import fleet_name
 from twinledger.core.twins.policy import NO_POLICY
 from twinledger.core.twins.rules.deciding import NOTICE_MIGRATED, NOTICE_UNRELATED, acting_identity
+from twinledger.core.twins.rules.needs import needs_of
 from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 

@@ -34,6 +34,7 @@ from twinledger.core.twins.rules.definitions import ActionKind, overlap
 from twinledger.core.twins.rules.evaluating import MAX_STEPS, MISSING, EvaluationError
 from twinledger.core.twins.rules.expressions import RELATED, related_path
 from twinledger.core.twins.rules.moments import at_rest
+from twinledger.core.twins.rules.needs import needs_of, uses_of
 from twinledger.core.twins.rules.printing import print_rule
 from twinledger.core.twins.rules.well_formed import read_definition
 
@@ -166,7 +167,7 @@ class _Bound:
         if is_revoked:
             return finding(LACKS_RIGHT, f"{text} No grant helps while that path is revoked.")
         # A grant replaces the earlier one, so it must have all that the rule needs there.
-        needs = rule_rights.needs_of(rule.definition) if not right.relater else ()
+        needs = needs_of(rule.definition) if not right.relater else ()
         part = right.path, twin is not self._twin
         alike = (it.permission for it in needs if (it.path, bool(it.relationship)) == part)
         words, to = to_json(reduce(or_, alike, right.permission)), f"member:{member}:operator"
@@ -206,7 +207,7 @@ class _Bound:
             yield self._finding(_MISFIT, f"{text}: {problem}", model=model)
             return
         own = rule.definition.model or twin.stored_model
-        for name, _, path in rule_rights.uses_of(rule.definition):
+        for name, _, path in uses_of(rule.definition):
             for each in self._targets(name) if name else [twin]:
                 declared = source.target_id(name) if name and (source := model_of(own)) else ""
                 meant, actual = declared or each.stored_model if name else own, each.standing.model

@@ -13,6 +13,7 @@ from twinledger.core.ledger.catalogue.steps import Step
 from twinledger.core.ledger.errors import Code, suppress_codes
 from twinledger.core.ledger.receipt import UNKNOWN_DURATION, EventKind, Firing
 from twinledger.core.proofs.wording.phrases import plural
+from twinledger.core.proofs.wording.rule_terms import REFUSED_TWINS
 
 _RULES_AGE_SECONDS: Final = 1.0
 _TWINS_READ_MAX: Final = 8
@@ -21,12 +22,6 @@ _SPELLED_OUT_MAX: Final = 5
 _FULL_PARTS_MIN: Final = 50
 """A transaction that reached fewer related twins is unlikely to have run out of work."""
 _CONTINUED: Final = "The members' mirrors continue it. An admin or auditor can do that too"
-REFUSED_TWINS: Final = (
-    "The refused twins are listed on the twin's page in a mirror's explorer, and by its REST API at"
-    " /firings?failed=true. They are not tried again by themselves. Once the cause is removed, an"
-    " admin of the twin's owner or of the rule's member can trigger the rule to retry them. That"
-    " needs protocol 3; otherwise make the condition false and true again, which acts on all anew"
-)
 
 
 async def without_judged(

@@ -36,11 +36,12 @@ from twinledger.core.ledger.names import MemberName, is_address
 from twinledger.system.node_status import NodeStatus
 
 if TYPE_CHECKING:
-    from twinledger.client import node_addresses, operated_node
+    from twinledger.client import operated_node
     from twinledger.client.plans.consequences import needed_parties
+    from twinledger.system import node_addresses
 else:
     needed_parties = deferred("twinledger.client.plans.consequences.needed_parties")
-    node_addresses = deferred("twinledger.client.node_addresses")
+    node_addresses = deferred("twinledger.system.node_addresses")
     operated_node = deferred("twinledger.client.operated_node")
 
 _ANSWER_SECONDS: Final = 10.0

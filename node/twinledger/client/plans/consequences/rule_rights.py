@@ -6,7 +6,7 @@ It serves only to warn. Execution makes the real decision.
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from functools import reduce
-from typing import Final, NamedTuple, assert_never
+from typing import Final
 
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
@@ -17,8 +17,6 @@ from twinledger.core.ledger.frozen import frozen
 from twinledger.core.ledger.names import MemberName
 from twinledger.core.twins.access import Access
 from twinledger.core.twins.access_rules import (
-    COMMANDS,
-    EVENTS,
     RELATIONSHIPS,
     FleetRule,
     Permission,
@@ -26,8 +24,7 @@ from twinledger.core.twins.access_rules import (
 from twinledger.core.twins.models.family import family
 from twinledger.core.twins.policy import NO_POLICY, Policy
 from twinledger.core.twins.rules.deciding import acting_identity
-from twinledger.core.twins.rules.definitions import ActionKind
-from twinledger.core.twins.rules.expressions import RELATED, own_paths, related_path
+from twinledger.core.twins.rules.needs import Need, implied_rights, needs_of
 from twinledger.core.twins.rules.protection import Contract, is_granted
 from twinledger.core.twins.rules.well_formed import read_definition
 from twinledger.core.twins.tallies import maker_of
@@ -40,14 +37,6 @@ _SAMPLED_MODELS: Final = 32
 
 Links = Mapping[tuple[str, str], str]
 """The member that made each relationship of a twin, by its name and target."""
-
-
-class Need(NamedTuple):
-    """A permission at a path of the bound twin, or of the targets of its `relationship`."""
-
-    relationship: str
-    permission: Permission
-    path: str
 
 
 @frozen
@@ -81,57 +70,6 @@ class RuleRights:
 
     twins: tuple[str, ...]
     missing: tuple[MissingRight, ...]
-
-
-def needs_of(message: RuleDefinition) -> list[Need]:
-    """Returns what a rule must be allowed on existing twins, each once."""
-    implied = implied_rights(message)
-    return [each for each in uses_of(message) if each not in implied]
-
-
-def implied_rights(message: RuleDefinition) -> list[Need]:
-    """Returns what a rule may do without a grant, because the twin's owner has accepted its text.
-
-    In the second edition that is to read the twin and to raise events on it. With `writes without a
-    grant` it is also to set its properties.
-    """
-    free = (
-        Permission.READ | Permission.WRITE
-        if message.second.writes_without_grant
-        else Permission.READ
-    )
-    return [
-        each
-        for each in (uses_of(message) if message.HasField("second") else ())
-        if not each.relationship and (each.permission in free or each.path.startswith(f"{EVENTS}/"))
-    ]
-
-
-def uses_of(message: RuleDefinition) -> list[Need]:
-    """Returns all that a rule reads and does on existing twins, each once."""
-    definition = read_definition(message)
-    own = own_paths([*definition.paths, *message.when.silent])
-    needs = [Need("", Permission.READ, path) for path in own]
-    for name, path in (related_path(it) for it in definition.paths if it.startswith(RELATED)):
-        needs += [
-            Need("", Permission.READ, f"{RELATIONSHIPS}/{name}"),
-            Need(name, Permission.READ, path),
-        ]
-    if definition.path:
-        needs.append(Need("", Permission.WRITE, definition.path))
-    for action in definition.actions:
-        related = action.relationship
-        if related and action.kind is not ActionKind.CREATE:
-            needs.append(Need("", Permission.READ, f"{RELATIONSHIPS}/{related}"))
-        if action.kind is ActionKind.SET:
-            needs += [Need(related, Permission.WRITE, path) for path, _ in action.assignments]
-        elif action.kind is ActionKind.SEND:
-            needs.append(Need(related, Permission.COMMAND, f"{COMMANDS}/{action.name}"))
-        elif action.kind is ActionKind.RAISE:
-            needs.append(Need("", Permission.WRITE, f"{EVENTS}/{action.name}"))
-        elif action.kind is not ActionKind.CREATE:  # its member owns the new twin
-            assert_never(action.kind)
-    return [*dict.fromkeys(needs)]
 
 
 async def sampled_twins(

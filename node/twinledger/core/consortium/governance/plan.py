@@ -25,7 +25,7 @@ from twinledger.core.consortium.governance.changes import (
 from twinledger.core.consortium.governance.features import Feature
 from twinledger.core.consortium.governance.protocol import Protocol
 from twinledger.core.consortium.members import Consortium, Member
-from twinledger.core.consortium.namespaces import GRANTS_MAX
+from twinledger.core.consortium.namespaces import GRANTS_MAX, holder_of
 from twinledger.core.consortium.nodes import Node
 from twinledger.core.consortium.rules import (
     MEMBERS_MAX,
@@ -124,6 +124,15 @@ class Plan:
     def removed(self) -> Member | None:
         """The member that is removed; None for other changes."""
         return _only_in(self.before, self.after)
+
+    def namespace_holders(self) -> list[tuple[str, MemberName | None, MemberName | None]]:
+        """Returns each namespace of a grant, with its holder before and after."""
+        if not isinstance(self.change, GrantNamespaces):
+            return []
+        return [
+            (namespace, holder_of(self.before, namespace)[1], holder_of(self.after, namespace)[1])
+            for namespace in self.change.namespaces
+        ]
 
     @property
     def percent(self) -> int:

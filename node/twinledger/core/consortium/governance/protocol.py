@@ -52,6 +52,10 @@ class Protocol:
         """Returns whether the agreed version begins only after the block of a height."""
         return self.at(height) < self.version
 
+    def is_agreed(self, version: int) -> bool:
+        """Returns whether the members have agreed on this version or a later one."""
+        return self.version >= version
+
     def has(self, version: int, height: int) -> bool:
         """Returns whether the block of a height is executed under this version or a later one."""
         return self.at(height) >= version

@@ -11,5 +11,6 @@ edition adds ``binding`` (subtypes and terms), ``moments`` (every sample), ``req
 firing leaves out), ``support`` (how old its cause is), ``mending`` (corrections under a
 `require`), and ``protection`` (what only its parties may change).
 ``execution.rules`` runs them.
-Only readers need ``printing`` (a rule as text) and ``listing`` (the records that describe one).
+Only readers need ``printing`` (a rule as text), ``listing`` (the records that describe one) and
+``needs`` (the rights that it uses).
 """

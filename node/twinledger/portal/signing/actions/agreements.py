@@ -2,7 +2,7 @@
 
 from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt, connect, operations
 from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.governing import acceptance, check_approval, proposal_to_vote_on
+from twinledger.client.internal.governing import acceptance
 from twinledger.client.internal.writing import ClosingRequest, closing, declining, writer_of
 from twinledger.core.ledger.canonical import Timestamp
 from twinledger.core.ledger.escapes import escape_path, escape_twin_id
@@ -66,7 +66,8 @@ async def _check_vote(ledger: Ledger, number: int, plan: bytes) -> None:
     # The checks ask every member's node, and the actor's client knows only its own member's.
     own = session_of(ledger).nodes.addresses
     async with connect(own, profile=ledger.profile, identity=ledger.identity) as reader:
-        reviewed = await check_approval(reader, *await proposal_to_vote_on(reader, number, plan))
+        ballot = await reader.governance.ballot(number, plan=plan)
+        reviewed = await reader.governance.check_approval(ballot)
     warn(reviewed.warnings if reviewed else ())
 
 

@@ -50,43 +50,55 @@ class NodeAddress:
 
 def new_addresses(before: Consortium, after: Consortium) -> list[NodeAddress]:
     """Returns the addresses that their nodes did not have before."""
-    old = {(each.node.node_id, each.kind, each.text) for each in _addresses(before)}
-    return [it for it in _addresses(after) if (it.node.node_id, it.kind, it.text) not in old]
+    old = {(address.node.node_id, address.kind, address.text) for address in _addresses(before)}
+    return [
+        address
+        for address in _addresses(after)
+        if (address.node.node_id, address.kind, address.text) not in old
+    ]
 
 
 def node_faults(before: Consortium, after: Consortium) -> list[str]:
     """Returns a clause for each new address or certificate that cannot lead to its node."""
-    faults, addresses = [], [*_addresses(after)]
-    is_remote = not any(each.is_loopback for each in _addresses(before))
-    held = {(it.node.node_id, it.target): it for it in _addresses(before)}
-    for new in new_addresses(before, after):
-        own = held.get((new.node.node_id, new.target), new)
-        if other := next((it for it in addresses if it != new and it.target == new.target), None):
-            faults.append(f"{new.text} would be {new}, but is {other}")
-        elif own.kind != new.kind:
-            faults.append(f"{new.text} would be {new}, but is its {own.kind} address now")
-        elif new.host in ("0.0.0.0", "::") and is_remote:  # noqa: S104 - nothing listens here
-            faults.append(f"{new.text} is an address to listen at, and cannot be {new}")
-        elif new.is_loopback and is_remote:
-            faults.append(f"{new.text} would be {new}, but no other machine reaches it")
-    known = {(node.node_id, it.der) for _, node in before.nodes for it in node.certificates}
-    for _, node in after.nodes:
-        for certificate in node.certificates:
-            try:
-                if (node.node_id, certificate.der) not in known:
-                    check_certificate(certificate.der, node.node_id)
-            except LedgerError as error:
-                faults.append(f"the new certificate of {node.node_id} is unusable ({error.detail})")
-    return faults
+    return [*_address_faults(before, after), *_certificate_faults(before, after)]
 
 
 def node_warnings(before: Consortium, after: Consortium) -> list[str]:
-    """Returns those faults as warnings."""
+    """Returns the faults of `node_faults` as warnings."""
     return [
         f"A node would be unreachable: {fault}. Its member can correct the record without a vote"
         " (docs/operations/replace.md)."
         for fault in node_faults(before, after)
     ]
+
+
+def _address_faults(before: Consortium, after: Consortium) -> Iterator[str]:
+    all_addresses = [*_addresses(after)]
+    is_remote = not any(address.is_loopback for address in _addresses(before))
+    old_addresses = {(old.node.node_id, old.target): old for old in _addresses(before)}
+    for new in new_addresses(before, after):
+        clashes = [other for other in all_addresses if other != new and other.target == new.target]
+        own = old_addresses.get((new.node.node_id, new.target), new)
+        if clashes:
+            yield f"{new.text} would be {new}, but is {clashes[0]}"
+        elif own.kind != new.kind:
+            yield f"{new.text} would be {new}, but is its {own.kind} address now"
+        elif new.host in ("0.0.0.0", "::") and is_remote:  # noqa: S104 - nothing listens here
+            yield f"{new.text} is an address to listen at, and cannot be {new}"
+        elif new.is_loopback and is_remote:
+            yield f"{new.text} would be {new}, but no other machine reaches it"
+
+
+def _certificate_faults(before: Consortium, after: Consortium) -> Iterator[str]:
+    known = {(node.node_id, old.der) for _, node in before.nodes for old in node.certificates}
+    for _, node in after.nodes:
+        for certificate in node.certificates:
+            if (node.node_id, certificate.der) in known:
+                continue
+            try:
+                check_certificate(certificate.der, node.node_id)
+            except LedgerError as error:
+                yield f"the new certificate of {node.node_id} is unusable ({error.detail})"
 
 
 def _addresses(consortium: Consortium) -> Iterator[NodeAddress]:
