@@ -23,7 +23,8 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import check_for_chain
 from twinledger.consensus import NodeId
 from twinledger.core.consortium.files.join_file import JoinFile
-from twinledger.core.consortium.governance.changes import Change, ChangeProtocol
+from twinledger.core.consortium.governance.changes import Change as ProposedChange
+from twinledger.core.consortium.governance.changes import ChangeProtocol
 from twinledger.core.consortium.governance.plan import Plan
 from twinledger.core.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
 from twinledger.core.consortium.governance.protocol import GENESIS_PROTOCOL
@@ -53,7 +54,7 @@ class Governance:
         self._content = content
         self._prove = prove
 
-    async def review(self, change: Change) -> ChangeReview:
+    async def review(self, change: ProposedChange) -> ChangeReview:
         """Plans a change on the newest state, and finds its risks.
 
         For a `ChangeProtocol` with the height 0 it chooses a height that leaves about three days to
