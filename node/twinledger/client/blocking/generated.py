@@ -35,6 +35,10 @@ from twinledger.client.correcting.corrector import Corrected
 from twinledger.client.custody import CustodyChanges, HandOver
 from twinledger.client.delivery.batcher import Batcher
 from twinledger.client.delivery.window import TransactionResult
+from twinledger.client.governing.allowances import MemberUse
+from twinledger.client.governing.governance import Governance
+from twinledger.client.governing.review import Activation, Ballot, ChangeReview, NodeChange
+from twinledger.client.governing.upgrades import FILLER_BLOCKS, Readiness
 from twinledger.client.identities import Identities
 from twinledger.client.ledger import WINDOW, Ledger, Source
 from twinledger.client.models import AddedModels, Document, Interfaces, Models
@@ -88,6 +92,7 @@ from twinledger.client.typed.parts import (
     TypedTwin,
 )
 from twinledger.client.wire import PropertyValue, Value
+from twinledger.core.consortium.governance.changes import Change as ProposedChange
 from twinledger.core.consortium.governance.proposals import Proposal
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.inputs.findings import Finding
@@ -1275,6 +1280,17 @@ class SyncModels:
             self._async.add(*documents, dry_run=dry_run, timeout_seconds=timeout_seconds)
         )
 
+    def prepare_addition(
+        self, *documents: Document, timeout_seconds: Seconds | None = None
+    ) -> Sequence[Sequence[Operation]]:
+        """Returns the operations of each transaction that `add` would submit, for `Approvals.ask`.
+
+        See `Models.prepare_addition`.
+        """
+        return self._thread.run(
+            self._async.prepare_addition(*documents, timeout_seconds=timeout_seconds)
+        )
+
     def get(self, model_id: str, *, timeout_seconds: Seconds | None = None) -> ModelRecord:
         """Returns a model without what it inherits, and who registered it.
 
@@ -1324,6 +1340,15 @@ class SyncModels:
                 timeout_seconds=timeout_seconds,
             )
         )
+
+    def prepare_private(
+        self, model: str, readers: Iterable[str] = (), *, keep: str | timedelta | None = None
+    ) -> Operation:
+        """Returns the operation of `make_private`, for `Approvals.ask` or `Ledger.simulate`.
+
+        See `Models.prepare_private`.
+        """
+        return self._async.prepare_private(model, readers, keep=keep)
 
     def end_private(
         self, model: str, *, timeout_seconds: Seconds | None = None
@@ -1594,6 +1619,24 @@ class SyncRuleRegistry:
             )
         )
 
+    def prepare_addition(
+        self,
+        rule: RuleSource,
+        *,
+        offer_to: Sequence[str] = (),
+        accept: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Sequence[Operation]:
+        """Returns the operations that `add` would submit, for `Approvals.ask`.
+
+        See `RuleRegistry.prepare_addition`.
+        """
+        return self._thread.run(
+            self._async.prepare_addition(
+                rule, offer_to=offer_to, accept=accept, timeout_seconds=timeout_seconds
+            )
+        )
+
     def accept(
         self,
         version: str,
@@ -1616,6 +1659,20 @@ class SyncRuleRegistry:
                 timeout_seconds=timeout_seconds,
             )
         )
+
+    def offered(self, name: str) -> RuleRecord:
+        """Returns a version that this client's member may accept, to read before it does so.
+
+        See `RuleRegistry.offered`.
+        """
+        return self._thread.run(self._async.offered(name))
+
+    def review(self, record: RuleRecord) -> Sequence[Finding]:
+        """Returns the lesser warnings about a version: those that are none of its `pitfalls`.
+
+        See `RuleRegistry.review`.
+        """
+        return self._thread.run(self._async.review(record))
 
     def disable(
         self,
@@ -1830,6 +1887,33 @@ class SyncIdentities:
             )
         )
 
+    def prepare_admission(
+        self,
+        identity: str,
+        public_key: bytes,
+        role: Role,
+        *,
+        valid_from: Time = 0,
+        valid_until: Time = 0,
+        key_proof: bytes = b"",
+        timeout_seconds: Seconds | None = None,
+    ) -> Operation:
+        """Returns the operation of `admit`, for `Approvals.ask` or a larger transaction.
+
+        See `Identities.prepare_admission`.
+        """
+        return self._thread.run(
+            self._async.prepare_admission(
+                identity,
+                public_key,
+                role,
+                valid_from=valid_from,
+                valid_until=valid_until,
+                key_proof=key_proof,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
     def revoke(
         self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
     ) -> TransactionReceipt:
@@ -1839,6 +1923,17 @@ class SyncIdentities:
         """
         return self._thread.run(
             self._async.revoke(identity, force=force, timeout_seconds=timeout_seconds)
+        )
+
+    def prepare_revocation(
+        self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
+    ) -> Operation:
+        """Returns the operation of `revoke` after the same check, for `Approvals.ask`.
+
+        See `Identities.prepare_revocation`.
+        """
+        return self._thread.run(
+            self._async.prepare_revocation(identity, force=force, timeout_seconds=timeout_seconds)
         )
 
     def rotate(
@@ -2438,6 +2533,113 @@ class SyncCustodyChanges:
         )
 
 
+class SyncGovernance:
+    """`Governance`, blocking."""
+
+    def __init__(self, wrapped: Governance, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def review(self, change: ProposedChange) -> ChangeReview:
+        """Plans a change on the newest state, and finds its risks.
+
+        See `Governance.review`.
+        """
+        return self._thread.run(self._async.review(change))
+
+    def prepare_proposal(
+        self, review: ChangeReview, *, reason: str = "", force: bool = False
+    ) -> Operation:
+        """Returns the operation that proposes and approves exactly the plan of a review.
+
+        See `Governance.prepare_proposal`.
+        """
+        return self._thread.run(self._async.prepare_proposal(review, reason=reason, force=force))
+
+    def ballot(self, number: int, *, plan: bytes | None = None) -> Ballot:
+        """Returns a proposal with the newest state of the consortium.
+
+        See `Governance.ballot`.
+        """
+        return self._thread.run(self._async.ballot(number, plan=plan))
+
+    def review_ballot(self, ballot: Ballot) -> ChangeReview | None:
+        """Reviews the change of an open proposal; returns None if no vote counts any more.
+
+        See `Governance.review_ballot`.
+        """
+        return self._thread.run(self._async.review_ballot(ballot))
+
+    def check_approval(self, ballot: Ballot, *, force: bool = False) -> ChangeReview | None:
+        """Refuses an approval that is useless or would stop the ledger, and else reviews it.
+
+        See `Governance.check_approval`.
+        """
+        return self._thread.run(self._async.check_approval(ballot, force=force))
+
+    def readiness(self, version: int) -> Readiness:
+        """Asks every member's node whether it executes a protocol version.
+
+        See `Governance.readiness`.
+        """
+        return self._thread.run(self._async.readiness(version))
+
+    def activate(self, *, blocks_max: Count = FILLER_BLOCKS, force: bool = False) -> Activation:
+        """Makes at most `blocks_max` blocks, up to the first block of the agreed protocol.
+
+        See `Governance.activate`.
+        """
+        return self._thread.run(self._async.activate(blocks_max=blocks_max, force=force))
+
+    def allowances(self) -> list[MemberUse]:
+        """Returns how much each member may write in a day, and has written.
+
+        See `Governance.allowances`.
+        """
+        return self._thread.run(self._async.allowances())
+
+    def prepare_move(
+        self,
+        node_id: str,
+        *,
+        peer_address: str | None = None,
+        client_address: str | None = None,
+        force: bool = False,
+    ) -> NodeChange:
+        """Checks new addresses for a node against the records, and tries who answers there.
+
+        See `Governance.prepare_move`.
+        """
+        return self._thread.run(
+            self._async.prepare_move(
+                node_id, peer_address=peer_address, client_address=client_address, force=force
+            )
+        )
+
+    def prepare_replacement(
+        self, node_id: str, join_file: bytes, *, force: bool = False
+    ) -> NodeChange:
+        """Checks the replacement of a node by that of a join file, and endorses its witness key.
+
+        See `Governance.prepare_replacement`.
+        """
+        return self._thread.run(self._async.prepare_replacement(node_id, join_file, force=force))
+
+    def prepare_evidence(self, evidence: bytes) -> Operation:
+        """Returns the operation that disqualifies a witness key which signed two histories.
+
+        See `Governance.prepare_evidence`.
+        """
+        return self._async.prepare_evidence(evidence)
+
+    def certifying_warnings(self) -> list[Finding]:
+        """Returns a warning if one node sees too few others to certify; none if it cannot tell.
+
+        See `Governance.certifying_warnings`.
+        """
+        return self._thread.run(self._async.certifying_warnings())
+
+
 class SyncOperatedNode:
     """`OperatedNode`, blocking."""
 
@@ -2518,6 +2720,7 @@ class SyncLedger:
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
         self.approvals: SyncApprovals = SyncApprovals(wrapped.approvals, thread)
         self.custody: SyncCustodyChanges = SyncCustodyChanges(wrapped.custody, thread)
+        self.governance: SyncGovernance = SyncGovernance(wrapped.governance, thread)
 
     @property
     def chain_id(self) -> bytes:
