@@ -8,3 +8,7 @@ systems (this ledger, etcd and CometBFT), speed (their comparison), ledgers (lar
 targets (this ledger beside an earlier commit), plant (many series). The other folders are
 independent: cluster, hostile, mirror and parts. Tests use chain and links, too.
 """
+
+from scripts.benchmark.flat_layout import import_flat_commit
+
+import_flat_commit()

@@ -11,10 +11,10 @@ COMMANDS: Final = {
     "demo": LazyCommand("local.demo", "Watch one of six stories on a new ledger.", "demo"),
     "twin": LazyCommand("twins.group", "Create, change, read and prove twins."),
     "import": LazyCommand(
-        "exchange.importing:import_files", "Bring samples, twins and models in from files."
+        "bulk.importing:import_files", "Bring samples, twins and models in from files."
     ),
     "export": LazyCommand(
-        "exchange.exporting", "Take twins, models and samples out, as an archive or as tables."
+        "bulk.exporting", "Take twins, models and samples out, as an archive or as tables."
     ),
     "model": LazyCommand("models", "Define the types of twins."),
     "rule": LazyCommand("rules.group", "Agree on rules that act by themselves."),
@@ -43,7 +43,9 @@ COMMANDS: Final = {
     "mirror": LazyCommand(
         "mirror.group", "Run your company's explorer, REST interface and SQL copy."
     ),
-    "connect": LazyCommand("connect", "Connect a plant's machines to the ledger.", "connectors"),
+    "connect": LazyCommand(
+        "connect.group", "Connect a plant's machines to the ledger.", "connectors"
+    ),
     "prediction": LazyCommand(
         "mirror.predictions", "Compare forecasts and anomaly scores with what happened.", "mirror"
     ),

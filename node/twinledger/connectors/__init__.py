@@ -7,9 +7,11 @@ Read in this order: ``readings`` and ``unusable`` (what is put), ``outbox`` (the
 ``store`` (its file), ``set_aside`` (what an operator does with what is not recorded),
 ``delivery`` (from the file to the ledger), ``backlog`` (which rows a round takes), ``turns`` (what
 is sent first), ``screening`` (what is not sent), ``history`` (what became of a stored transaction)
-and ``problems`` (each is reported once); beside them ``fitting`` and ``metrics``. ``mqtt/`` and
-``opcua/`` are connectors that stand on them. ``kafka/`` needs no outbox, and shares ``courier``
-(how rows are sent) and ``mapping/`` (how payloads are read).
+and ``problems`` (each is reported once); beside them ``fitting`` and ``metrics``.
+
+``plugin`` is the interface of the connectors that `twinledger connect` runs, with ``inspection``.
+One without an outbox still shares ``courier`` (how rows are sent) and ``mapping/`` (how payloads
+are read).
 """
 
 from twinledger.connectors.outbox import Outbox

@@ -25,7 +25,7 @@ import psutil
 
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.system.files import platform
-from twinledger.system.files.settings import PREFIXES, setting_variables
+from twinledger.system.files.settings import all_setting_variables
 
 PROGRAM: Final = ("-m", "twinledger.cli", "node", "run")
 _POLL_SECONDS: Final = 0.02
@@ -323,8 +323,7 @@ def child_environment() -> dict[str, str]:
     It lacks the variables that override settings, which are meant for the user's own programs.
     """
     paths = (str(Path(each).absolute()) for each in sys.path if each)
-    overriding = {name for prefix in PREFIXES for name in setting_variables(prefix)}
-    kept = {name: os.environ[name] for name in os.environ.keys() - overriding}
+    kept = {name: os.environ[name] for name in os.environ.keys() - all_setting_variables()}
     return {**kept, "PYTHONPATH": os.pathsep.join(paths)}
 
 

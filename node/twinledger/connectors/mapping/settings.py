@@ -10,7 +10,6 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import (
     AfterValidator,
     BeforeValidator,
-    ConfigDict,
     Field,
     PlainValidator,
     ValidationInfo,
@@ -27,12 +26,7 @@ from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import escape_path, escape_twin_id
 from twinledger.system.credentials.profile import Profile
 from twinledger.system.files.settings import (
-    KAFKA_PREFIX,
-    MQTT_PREFIX,
-    OPCUA_PREFIX,
     Section,
-    read_settings,
-    setting_variables,
 )
 from twinledger.system.files.text import plain_text
 
@@ -243,19 +237,3 @@ def _variable_that_loses(path: Path, prefix: str, name: str, key: str) -> str | 
             return table
     spellings = table + key.upper(), table[:-1] + key.upper()
     return next((each for each in os.environ if each.upper() in spellings), None)
-
-
-class _AnyTables(Section):
-    model_config = ConfigDict(extra="allow")
-
-
-def connector_of(path: Path) -> str:
-    """Returns the connector for which a settings file is: mqtt, kafka or opcua."""
-    if path.is_file():  # a pipe can be read only once
-        tables = read_settings(path, _AnyTables).model_fields_set
-        for table, connector in (("cluster", "kafka"), ("broker", "mqtt"), ("server", "opcua")):
-            if table in tables:
-                return connector
-        prefixes = {MQTT_PREFIX: "mqtt", KAFKA_PREFIX: "kafka", OPCUA_PREFIX: "opcua"}
-        return next((it for prefix, it in prefixes.items() if setting_variables(prefix)), "mqtt")
-    return "mqtt"

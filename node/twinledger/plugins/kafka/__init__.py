@@ -6,6 +6,7 @@ begins again at the ledger's positions. The consumer group only keeps them from 
 
 Read in this order:
 
+    plugin      the connector as `twinledger connect` sees it
     settings    the settings file
     positions   which readings of a partition are settled, and the twin that holds that
     messages    from a message to rows
@@ -18,4 +19,5 @@ Read in this order:
     running     keeps going through every outage
     retrying    records rejected messages after all
     inspecting  the status, and the check of the settings
+    operating   the commands of an operator
 """

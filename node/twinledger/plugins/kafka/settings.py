@@ -19,14 +19,16 @@ from twinledger.connectors.mapping.settings import (
 from twinledger.core.ledger import names
 from twinledger.core.ledger.untrusted import excerpt
 from twinledger.system.files.settings import (
-    KAFKA_PREFIX,
     Section,
+    connector_prefix,
     read_settings,
     setting_variables,
 )
 
 PART: Final = re.compile(r"\{(key|(?:header|field)\.[^{}]+)\}")
 """A part of a message in the template of a name."""
+
+PREFIX: Final = connector_prefix("kafka")
 
 
 def _topic(text: str) -> str:
@@ -157,9 +159,9 @@ class Settings(Section):
         return self
 
 
-def load(path: Path) -> Settings:
+def load(path: Path, prefix: str = PREFIX) -> Settings:
     """Reads a settings file, which the environment overrides, or raises CONFIG_INVALID."""
-    settings = read_settings(path, Settings, setting_variables(KAFKA_PREFIX))
-    require_readers_kept(path, KAFKA_PREFIX, "recording", settings.recording)
+    settings = read_settings(path, Settings, setting_variables(prefix))
+    require_readers_kept(path, prefix, "recording", settings.recording)
     readings = with_profile_zone(settings.readings, settings.ledger)
     return settings.model_copy(update={"readings": readings})

@@ -2,6 +2,7 @@
 
 Read in this order:
 
+    plugin        the connector as `twinledger connect` sees it
     topics        patterns with named parts, and templates that use them
     settings      the settings file
     payloads      from a message to readings, or to the answer to a command

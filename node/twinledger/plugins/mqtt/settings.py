@@ -2,7 +2,7 @@
 
 from itertools import combinations
 from pathlib import Path
-from typing import Annotated, Literal, Self
+from typing import Annotated, Final, Literal, Self
 
 from pydantic import (
     AfterValidator,
@@ -15,18 +15,24 @@ from pydantic import (
 from twinledger.connectors.mapping.settings import (
     Address,
     File,
-    LedgerSection,
     MetricsSection,
-    OutboxSection,
     PayloadMapping,
     require_readers_kept,
     with_profile_zone,
 )
+from twinledger.connectors.plugin import OutboxSettings
 from twinledger.core.ledger.errors import LedgerError
 from twinledger.core.ledger.escapes import escape_prefix
 from twinledger.core.ledger.untrusted import excerpt
 from twinledger.plugins.mqtt.topics import Pattern, covers, fill, names_in, overlap
-from twinledger.system.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
+from twinledger.system.files.settings import (
+    Section,
+    connector_prefix,
+    read_settings,
+    setting_variables,
+)
+
+PREFIX: Final = connector_prefix("mqtt")
 
 
 def _pattern(text: object) -> Pattern:
@@ -123,12 +129,10 @@ class Publication(Section):
         return self
 
 
-class Settings(Section):
+class Settings(OutboxSettings):
     """The whole file."""
 
-    ledger: LedgerSection
     broker: BrokerSection
-    outbox: OutboxSection = Field(default={}, validate_default=True)
     metrics: MetricsSection = MetricsSection()
     readings: tuple[ReadingMapping, ...] = Field(default=(), max_length=1000)
     publish: tuple[Publication, ...] = Field(default=(), max_length=16)
@@ -169,7 +173,7 @@ class Settings(Section):
         return self
 
 
-def load(path: Path) -> Settings:
+def load(path: Path, prefix: str = PREFIX) -> Settings:
     """Reads and checks a settings file, which the environment overrides.
 
     Paths are relative to the file's folder.
@@ -177,7 +181,7 @@ def load(path: Path) -> Settings:
     Raises:
         LedgerError: CONFIG_INVALID, naming the key and what is wrong with it.
     """
-    settings = read_settings(path, Settings, setting_variables(MQTT_PREFIX))
-    require_readers_kept(path, MQTT_PREFIX, "outbox", settings.outbox)
+    settings = read_settings(path, Settings, setting_variables(prefix))
+    require_readers_kept(path, prefix, "outbox", settings.outbox)
     readings = with_profile_zone(settings.readings, settings.ledger)
     return settings.model_copy(update={"readings": readings})

@@ -2,6 +2,7 @@
 
 Read in this order:
 
+    plugin        the connector as `twinledger connect` sees it
     settings      the settings file
     variables     a variable's position and gaps, which are marks of the outbox
     values        from the server's values to readings

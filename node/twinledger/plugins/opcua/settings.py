@@ -13,19 +13,25 @@ from pydantic import AfterValidator, Field, PlainValidator, model_validator
 from twinledger.connectors.mapping.settings import (
     Destination,
     File,
-    LedgerSection,
     MetricsSection,
-    OutboxSection,
     require_readers_kept,
 )
+from twinledger.connectors.plugin import OutboxSettings
 from twinledger.connectors.readings import Kind, Reading, Row
 from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import LedgerError
-from twinledger.system.files.settings import OPCUA_PREFIX, Section, read_settings, setting_variables
+from twinledger.system.files.settings import (
+    Section,
+    connector_prefix,
+    read_settings,
+    setting_variables,
+)
 
 VARIABLES_MAX: Final = 50_000
 STANDARD_NAMESPACE: Final = "http://opcfoundation.org/UA/"
 _NUMBER_MAX: Final = 2**32 - 1
+
+PREFIX: Final = connector_prefix("opcua")
 
 
 class NodeName(NamedTuple):
@@ -123,12 +129,10 @@ class VariableMapping(Destination):
         return self
 
 
-class Settings(Section):
+class Settings(OutboxSettings):
     """The whole file."""
 
-    ledger: LedgerSection
     server: ServerSection
-    outbox: OutboxSection = Field(default={}, validate_default=True)
     metrics: MetricsSection = MetricsSection()
     variables: tuple[VariableMapping, ...] = Field(default=(), max_length=VARIABLES_MAX)
 
@@ -141,8 +145,8 @@ class Settings(Section):
         return self
 
 
-def load(path: Path) -> Settings:
+def load(path: Path, prefix: str = PREFIX) -> Settings:
     """Reads a settings file, which the environment overrides, or raises CONFIG_INVALID."""
-    settings = read_settings(path, Settings, setting_variables(OPCUA_PREFIX))
-    require_readers_kept(path, OPCUA_PREFIX, "outbox", settings.outbox)
+    settings = read_settings(path, Settings, setting_variables(prefix))
+    require_readers_kept(path, prefix, "outbox", settings.outbox)
     return settings

@@ -14,11 +14,6 @@ from twinledger.system.files.text import plain_text
 
 NODE_PREFIX: Final = "TWINLEDGER_"
 MIRROR_PREFIX: Final = "TWINLEDGER_MIRROR_"
-MQTT_PREFIX: Final = "TWINLEDGER_MQTT_"
-KAFKA_PREFIX: Final = "TWINLEDGER_KAFKA_"
-OPCUA_PREFIX: Final = "TWINLEDGER_OPCUA_"
-PREFIXES: Final = (MIRROR_PREFIX, MQTT_PREFIX, KAFKA_PREFIX, OPCUA_PREFIX, NODE_PREFIX)
-"""The first of these with which a variable begins says which program it is for."""
 _NONE: Final = MappingProxyType[str, str]({})
 
 
@@ -62,7 +57,7 @@ def setting_variables(prefix: str = NODE_PREFIX) -> dict[str, str]:
 
     The two underscores set them apart from those that Kubernetes defines for each service.
     """
-    names = [name for name in os.environ if _prefix_of(name) == prefix and "__" in name]
+    names = [name for name in all_setting_variables() if _prefix_of(name) == prefix]
     return {name: os.environ[name] for name in sorted(names)}
 
 
@@ -86,8 +81,25 @@ def spelling_warnings(variables: Iterable[str]) -> list[str]:
     return [f"{name} is ignored. The setting is {spellings[name]}." for name in wrong]
 
 
+def connector_prefix(name: str) -> str:
+    """Returns how the variables of a connector begin."""
+    return f"{NODE_PREFIX}{name.upper().replace('-', '_')}_"
+
+
+def all_setting_variables() -> set[str]:
+    """Returns the names of the environment's variables that override any program's settings."""
+    return {name for name in os.environ if name.startswith(NODE_PREFIX) and "__" in name}
+
+
 def _prefix_of(variable: str) -> str:
-    return next(filter(variable.startswith, PREFIXES), "")
+    """Returns the prefix of the program that a variable is for. The node's is the shortest."""
+    from twinledger.system.plugins import CONNECTORS, entry_points  # noqa: PLC0415 - slow to import
+
+    connectors = [connector_prefix(entry.name) for entry in entry_points(CONNECTORS)]
+    for prefix in (MIRROR_PREFIX, *sorted(connectors, key=len, reverse=True)):
+        if variable.startswith(prefix) and not variable.startswith(f"{prefix}_"):
+            return prefix
+    return NODE_PREFIX
 
 
 def _table_and_key(variable: str) -> list[str]:

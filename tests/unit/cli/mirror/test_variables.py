@@ -8,7 +8,7 @@ from twinledger.cli.mirror.run import run
 from twinledger.devnet.process import child_environment
 from twinledger.plugins.mqtt.settings import Settings
 from twinledger.server.configuration import Configuration
-from twinledger.system.files.settings import MQTT_PREFIX, spelling_warnings, variables_of
+from twinledger.system.files.settings import connector_prefix, spelling_warnings, variables_of
 
 
 def test_every_option_has_a_variable() -> None:
@@ -48,6 +48,6 @@ def test_a_variable_with_one_underscore_too_few_is_named(monkeypatch, capsys) ->
     assert warning.endswith("is ignored. The setting is TWINLEDGER_MIRROR__REQUIRE_LOGIN.")
     for known, name in (
         (variables_of(Configuration), "TWINLEDGER_LISTEN_HTTP"),
-        (variables_of(Settings, MQTT_PREFIX), "TWINLEDGER_MQTT_METRICS_LISTEN"),
+        (variables_of(Settings, connector_prefix("mqtt")), "TWINLEDGER_MQTT_METRICS_LISTEN"),
     ):
         assert [each.split()[0] for each in spelling_warnings(known)] == [name]

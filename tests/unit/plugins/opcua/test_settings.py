@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from twinledger.client import Code, LedgerError
-from twinledger.connectors.mapping.settings import connector_of
+from twinledger.connectors.plugin import connector_of
 from twinledger.plugins.opcua.certificates import own_credentials, trusted_certificate
 from twinledger.plugins.opcua.settings import load, node_name
 

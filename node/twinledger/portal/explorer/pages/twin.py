@@ -1,5 +1,6 @@
 """One twin: its values, charts, history and surroundings, all under one time slider."""
 
+import re
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeAlias
 
@@ -48,7 +49,8 @@ from twinledger.portal.web.principals import can_sign
 _CHARTS_MAX: Final = 3
 _NAME_LENGTH_MAX: Final = 80
 _HISTORY_PAGE: Final = 7
-_REMOVED: Final = ("reported/ifc/removed", "reported/brick/removed")
+_REMOVED: Final = re.compile(r"(reported/[^/]+)/removed")
+"""The mark of an element that a revision of its design has removed. It stands beside `design`."""
 _Values: TypeAlias = tuple[TwinDetail | None, list[ContentDetail], Rights]
 
 
@@ -143,7 +145,7 @@ async def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
             elements.text(f"Id: {twin.id}", "badge exact")
         if twin.retired:
             elements.retired_mark()
-        if any(it.value is True for it in map(twin.values.get, _REMOVED) if it):
+        if _is_removed_from_design(twin):
             elements.badge("removed from its design", "attention")
         if twin.model:
             elements.model_link(model.kind, twin.model, "badge")
@@ -343,3 +345,11 @@ class _TwinPage:
             twin_cards.connections(self._visit, around, self._slider.at)
             twin_cards.dependents(around, self._slider.at)
             twin_cards.readers(around, self._words)
+
+
+def _is_removed_from_design(twin: TwinDetail) -> bool:
+    for path, stored in twin.values.items():
+        mark = _REMOVED.fullmatch(path)
+        if mark and stored.value is True and f"{mark[1]}/design" in twin.values:
+            return True
+    return False

@@ -1,7 +1,7 @@
 """`twinledger import`: shows what files would add to the ledger, asks, and records it."""
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,12 +18,13 @@ from twinledger.bulk.tables.mapping import (
 from twinledger.bulk.temporary import deleted_on_termination
 from twinledger.cli.content.arguments import checked_readers, private_series_options
 from twinledger.cli.shell.advice import completed
+from twinledger.cli.shell.answers import Answer, can_prompt, narrate, show, warn_programs
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import allow_commands_option, ignore_rules_option, public_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, FilesArgument
-from twinledger.cli.shell.output import print_json, progress_bar, wants_json, warnings_json
+from twinledger.cli.shell.output import progress_bar
 from twinledger.cli.shell.table_options import table_options
 from twinledger.client import Code, ImportPlan, ImportResult, LedgerError
 from twinledger.core.ledger.deferred import deferred
@@ -32,10 +33,10 @@ from twinledger.core.proofs.wording.phrases import plural
 from twinledger.system.files.user_files import errors_naming
 
 if TYPE_CHECKING:
-    from twinledger.cli.exchange import interview, stops
+    from twinledger.cli.bulk import interview, stops
 else:
-    interview = deferred("twinledger.cli.exchange.interview")
-    stops = deferred("twinledger.cli.exchange.stops")
+    interview = deferred("twinledger.cli.bulk.interview")
+    stops = deferred("twinledger.cli.bulk.stops")
 
 _RESUME: Final = "The same command records what is missing."
 
@@ -148,7 +149,7 @@ def import_files(
     mapping: TableMapping,
     connection: Connection,
     **choices: Any,
-) -> None:
+) -> Answer:
     """Brings samples, twins, relationships and models from files into the ledger.
 
     It reads tables (CSV, xlsx, xls, ods, Parquet; also in gz or zip), DTDL files and folders, files
@@ -159,7 +160,7 @@ def import_files(
     the same command completes an import that was interrupted.
     """
     refuse_to_ask("an import is many transactions")
-    if not (yes or dry_run) and (wants_json() or "-" in files):
+    if not (yes or dry_run) and (not can_prompt() or "-" in files):
         raise click.UsageError("it cannot ask with --json or with -; add --yes or --dry-run")
     if choices["correct"] != bool(choices["reason"]):
         raise click.UsageError("--correct and --reason TEXT need each other")
@@ -173,19 +174,14 @@ def import_files(
         plan.check()
         result = None if dry_run or not plan.new.total else _run(plan, connection, yes=yes)
     except LedgerError as error:
-        if wants_json():
-            print_json({"plan": plan, "result": None})
+        show(Answer({"plan": plan, "result": None}, is_bare=True))
         if error.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT):
             stops.stop_at_plan(error, plan, parts)
         raise
     if result is not None and result.rejections and refused:
         _list_rows(plan, refused)
-    if wants_json():
-        print_json({"plan": plan, "result": result} | warnings_json(plan.warnings))
-    elif result is not None:
-        _print_result(result)
-    else:
-        click.echo("Nothing was recorded." if plan.new.total else "There is nothing to record.")
+    warn_programs(plan.warnings)  # people have read them in the plan
+    return Answer({"plan": plan, "result": result}, _result_lines(plan, result))
 
 
 def _plan(
@@ -200,7 +196,7 @@ def _plan(
     try:
         plan = plan_of([sys.stdin.buffer if each == "-" else each for each in files], options)
     except FileAmbiguous as error:
-        is_attended = sys.stdin.isatty() and sys.stdout.isatty() and not (yes or wants_json())
+        is_attended = sys.stdin.isatty() and sys.stdout.isatty() and not yes and can_prompt()
         if not (is_attended and stops.can_read_again(files) and interview.can_ask(error)):
             stops.stop_at_questions(error, files, options)
         inquiries = error.inquiries
@@ -223,14 +219,13 @@ def _plan(
 
 
 def _show(plan: ImportPlan, refused: Path | None) -> None:
-    if not wants_json():
-        click.echo(completed(str(plan)))
+    narrate(completed(str(plan)))
     if plan.refusals or (plan.conflicts and plan.on_conflict is not OnConflict.WRITE):
         if refused:
             _list_rows(plan, refused)
         elif plan.has_personal_files:
             text = "--refused FILE lists all that is left out, with the names of your files."
-            click.echo(text, err=wants_json())
+            click.echo(text, err=not can_prompt())
 
 
 def _list_rows(plan: ImportPlan, refused: Path) -> None:
@@ -242,7 +237,7 @@ def _list_rows(plan: ImportPlan, refused: Path) -> None:
         text = f"The rows that are left out are listed in {refused}."
     except LedgerError as error:  # such as in a read-only folder
         text = f"Warning: the rows could not be listed: {error.detail}."
-    click.echo(printable(text), err=wants_json())
+    click.echo(printable(text), err=not can_prompt())
 
 
 def _run(plan: ImportPlan, connection: Connection, *, yes: bool) -> ImportResult:
@@ -270,13 +265,17 @@ def _confirm() -> None:
         click.get_current_context().exit(1)
 
 
-def _print_result(result: ImportResult) -> None:
+def _result_lines(plan: ImportPlan, result: ImportResult | None) -> Iterator[str]:
+    if result is None:
+        yield "Nothing was recorded." if plan.new.total else "There is nothing to record."
+        return
     if result.transactions:
         transactions = plural(result.transactions, "transaction")
-        click.echo(f"Recorded {result.recorded}, in {transactions} up to block {result.height}.")
+        yield f"Recorded {result.recorded}, in {transactions} up to block {result.height}."
     else:
-        click.echo("Nothing was recorded.")
-    for each in result.firings:
-        click.echo(each.sentence(is_done=True))
+        yield "Nothing was recorded."
+    for firings in result.firings:
+        yield firings.sentence(is_done=True)
     if result.rejections:
-        click.echo("\n  ".join(["Rejected by the ledger:", *map(str, result.rejections)]))
+        yield "Rejected by the ledger:"
+        yield from (f"  {rejection}" for rejection in result.rejections)

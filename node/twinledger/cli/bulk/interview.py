@@ -15,8 +15,8 @@ from twinledger.bulk.questions import (
 from twinledger.bulk.tables.asking.inquiries import Reader, Trial, inquire, try_reading
 from twinledger.bulk.tables.mapping import Options, TableMapping
 from twinledger.bulk.tables.source_checks import is_between_tables
-from twinledger.cli.exchange.next_commands import answer_words, import_command
-from twinledger.cli.exchange.stops import reader_of, row_lines, sharing_a_command, stop_at_questions
+from twinledger.cli.bulk.next_commands import answer_words, import_command
+from twinledger.cli.bulk.stops import reader_of, row_lines, sharing_a_command, stop_at_questions
 from twinledger.cli.shell.output import spinner
 from twinledger.client import LedgerError
 from twinledger.core.ledger.untrusted import first_few, printable

@@ -1,5 +1,6 @@
 """`twinledger export`: writes the ledger to a file, and says what the file lacks."""
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -8,16 +9,14 @@ import click
 from twinledger.bulk.archive.manifest import PROVENANCE
 from twinledger.bulk.temporary import deleted_on_termination
 from twinledger.bulk.writers.destination import format_names
+from twinledger.cli.shell.answers import Answer
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import partial_option
 from twinledger.cli.shell.output import (
-    print_json,
-    print_notes,
+    note_lines,
     progress_bar,
     time_text,
-    wants_json,
-    warnings_json,
 )
 from twinledger.client import Export
 from twinledger.core.ledger.json_form import record_to_json
@@ -58,7 +57,7 @@ twinledger export events.json --format epcis
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
 @connection_options
 @deleted_on_termination()
-def export(path: Path, connection: Connection, *, is_partial: bool, **choices: Any) -> None:
+def export(path: Path, connection: Connection, *, is_partial: bool, **choices: Any) -> Answer:
     """Writes models, twins, samples and rights to a file, as far as you may read them.
 
     Everything is read at one certified height, while others may keep writing. An archive (.zip) can
@@ -68,14 +67,10 @@ def export(path: Path, connection: Connection, *, is_partial: bool, **choices: A
     choices |= {"format": choices["format"] or "", "partial": is_partial}
     with progress_bar() as progress:
         result = connection.run(lambda ledger: ledger.export(path, progress=progress, **choices))
-    if wants_json():
-        print_json(record_to_json(result, provenance=PROVENANCE, **warnings_json([])))
-    else:
-        click.echo("\n".join(_summary(result)))
-        print_notes(PROVENANCE)
+    return Answer(record_to_json(result, provenance=PROVENANCE), _summary(result))
 
 
-def _summary(result: Export) -> list[str]:
+def _summary(result: Export) -> Iterator[str]:
     counts = {
         "model": result.models,
         "twin": result.twins,
@@ -89,11 +84,10 @@ def _summary(result: Export) -> list[str]:
     }
     held = [plural(count, noun) for noun, count in counts.items() if count or noun == "twin"]
     basis = "certified height" if result.proven else "unverified height"
-    lines = [
-        f"Wrote {printable(str(result.path))}: {', '.join(held)}",
-        f"from chain {result.chain_id.hex()}",
-        f"at {basis} {result.height}, {time_text(result.block_time_us)}",
-    ]
+    yield f"Wrote {printable(str(result.path))}: {', '.join(held)}"
+    yield f"from chain {result.chain_id.hex()}"
+    yield f"at {basis} {result.height}, {time_text(result.block_time_us)}"
     if result.left_out:
-        lines += ["", "Left out:", *[f"  {each}" for each in result.left_out]]
-    return lines
+        yield "\nLeft out:"
+        yield from (f"  {omission}" for omission in result.left_out)
+    yield from note_lines(PROVENANCE)

@@ -25,7 +25,7 @@ from twinledger.bulk.tables.asking.sensor_names import SensorNames
 from twinledger.bulk.tables.asking.shared_parts import SharedParts
 from twinledger.bulk.tables.mapping import Options, TableMapping
 from twinledger.bulk.tables.source_checks import CheckedSource, is_between_tables
-from twinledger.cli.exchange.next_commands import answer_words, import_command, with_answers
+from twinledger.cli.bulk.next_commands import answer_words, import_command, with_answers
 from twinledger.cli.shell.failures import report, report_json
 from twinledger.cli.shell.output import wants_json
 from twinledger.cli.shell.table_options import placeholder
