@@ -24,7 +24,7 @@ _PATIENCE_S = "30"
 MUTANTS = (
     Mutant(
         "mirror-ignores-a-public-correction",
-        "mirror/database/corrected_samples.py",
+        "mirror/database/sample_tables.py",
         "else sample_columns(value_of(change.json))",
         "else sample_columns(value_of(change.old_json))",
     ),

@@ -3,6 +3,9 @@
 Every part of the mirror calls `record`, which only queues a line. A thread writes and rotates the
 file, so a slow or full disk holds up no request. Lines that are lost are counted and reported.
 Signatures are also written to files of their own, out of which no flood of reads can push them.
+
+The file is logging's `RotatingFileHandler`. Its `QueueListener` is not used: it would write and
+flush each line by itself, keep no room for signatures, and count no lost lines.
 """
 
 import json
@@ -74,9 +77,11 @@ def address_in(scope: Mapping[str, Any]) -> str | None:
 
 def listed(names: Iterable[str]) -> list[str] | None:
     """Returns different names for a field, of bounded size; None if there are none."""
-    different = [shortened(each, _NAME_LENGTH_MAX) for each in dict.fromkeys(names)]
+    different = [shortened(name, _NAME_LENGTH_MAX) for name in dict.fromkeys(names)]
     rest = len(different) - _LISTED_MAX
-    return different[:_LISTED_MAX] + [f"and {rest} more"] * (rest > 0) or None
+    if rest > 0:
+        return [*different[:_LISTED_MAX], f"and {rest} more"]
+    return different or None
 
 
 def listed_twins(names: Iterable[str]) -> list[str] | None:
@@ -90,15 +95,17 @@ def listed_twins(names: Iterable[str]) -> list[str] | None:
 
 def subjects_of(operations: Sequence[Operation]) -> dict[str, object]:
     """Returns the fields that name the kinds of some operations, and their twins."""
-    kinds = [each.WhichOneof("kind") or "" for each in operations]
-    parts = [getattr(each, kind, None) for each, kind in zip(operations, kinds, strict=True)]
-    twins = (getattr(each, "source_id", "") or getattr(each, "twin_id", "") for each in parts)
+    kinds = [operation.WhichOneof("kind") or "" for operation in operations]
+    parts = [
+        getattr(operation, kind, None) for operation, kind in zip(operations, kinds, strict=True)
+    ]
+    twins = (getattr(part, "source_id", "") or getattr(part, "twin_id", "") for part in parts)
     return {"operations": listed(kinds), "twins": listed_twins(twins)}
 
 
 def _line(created_s: float, action: str, fields: dict[str, object]) -> str:
     time = datetime.fromtimestamp(created_s, UTC).isoformat(timespec="milliseconds")
-    given = {name: each for name, each in fields.items() if each is not None}
+    given = {name: value for name, value in fields.items() if value is not None}
     content: dict[str, Any] = {"format": FORMAT, "time": time, "action": action} | given
     while len(line := json.dumps(content, default=str)) >= LINE_BYTES_MAX:
         longest = max(content, key=lambda name: len(json.dumps(content[name], default=str)))
@@ -203,8 +210,10 @@ class AccessLog(logging.Handler):
             entries = [self._waiting.popleft() for _ in range(len(self._waiting))]
             if not entries:
                 continue
-            lines, lost = [_line(*each) for each in entries], self.lost
-            signed = [line for line, each in zip(lines, entries, strict=True) if each[1] == SIGNED]
+            lines, lost = [_line(*entry) for entry in entries], self.lost
+            signed = [
+                line for line, entry in zip(lines, entries, strict=True) if entry[1] == SIGNED
+            ]
             if lost > self._announced:
                 lines.insert(0, _line(entries[0][0], "lost", {"lines": lost - self._announced}))
             is_copied = not signed or self._write(self._signatures, signed)

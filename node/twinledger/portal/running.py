@@ -9,13 +9,16 @@ from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 from typing import Final, NoReturn
+from urllib.parse import parse_qsl
 
-from fastapi import FastAPI
+from fastapi import FastAPI, Request
 from fastapi.responses import PlainTextResponse
+from starlette.responses import RedirectResponse, Response
 
 from twinledger.bulk.temporary import delete_abandoned
 from twinledger.core.ledger.deferred import import_deferred
-from twinledger.core.ledger.errors import LedgerError
+from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.untrusted import excerpt
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.episodes.service import keep_episodes
 from twinledger.mirror.following.follower import Follower
@@ -39,8 +42,10 @@ from twinledger.portal.public.supervising import PublicServer
 from twinledger.portal.request_log import RequestLog
 from twinledger.portal.signing.keys import Keys
 from twinledger.portal.signing.signer import Signer
-from twinledger.portal.web import guard, server, switch
-from twinledger.portal.web.entrance import OPEN_REQUESTS
+from twinledger.portal.web import guard, server
+from twinledger.portal.web.admission import CHOICE_COOKIE
+from twinledger.portal.web.entrance import OPEN_REQUESTS, own_target, set_cookie
+from twinledger.portal.web.principals import choices_of
 from twinledger.portal.web.settings import Settings
 from twinledger.portal.webhooks.dispatcher import Dispatcher
 from twinledger.system.metrics import plain_http
@@ -48,7 +53,13 @@ from twinledger.system.rpc import cancel_and_wait
 
 _REPORT_SECONDS: Final = 0.5
 OWN_PATHS: Final = (
-    *("/aas", "/api", "/favicon.ico", "/metrics", "/readyz", "/switch", "/tiles"),
+    "/aas",
+    "/api",
+    "/favicon.ico",
+    "/metrics",
+    "/readyz",
+    "/switch",
+    "/tiles",
     *(path for _, path in OPEN_REQUESTS),
     *(page.path for page in PAGES),
 )
@@ -77,7 +88,7 @@ def whole_application(
     app.include_router(routes.router)
     app.include_router(aas.router)
     app.include_router(tiles.router)
-    app.include_router(switch.router)
+    app.add_api_route("/switch", _switch_identity, methods=["POST"], include_in_schema=False)
     explorer.mount(app)
     return app
 
@@ -124,7 +135,7 @@ async def run(
         public = PublicServer(mirror, folder, database_url)
         outputs = partial(_report_outputs, webhooks, access, public)
         parts = [
-            *_following(mirror, folder, database_url, lake, series_quota_bytes),
+            *_replica_tasks(mirror, folder, database_url, lake, series_quota_bytes),
             server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
             webhooks.run(),
             public.run(),
@@ -144,11 +155,11 @@ async def run(
 
 
 async def _open_mirror(
-    stack: AsyncExitStack, source: Source, folder: Path, url: str, copies: bool
+    stack: AsyncExitStack, source: Source, folder: Path, url: str, copies_when_behind: bool
 ) -> Mirror:
     database = Database.open(url)
     stack.callback(database.close)
-    follower = Follower(database, source, folder, None if copies else url)
+    follower = Follower(database, source, folder, None if copies_when_behind else url)
     stack.push_async_callback(follower.close)
     await follower.open()
     mirror = Mirror(database, follower)
@@ -156,21 +167,23 @@ async def _open_mirror(
     return mirror
 
 
-def _following(
+def _replica_tasks(
     mirror: Mirror, folder: Path, url: str, lake: LakeSettings | None, quota_bytes: int | None
 ) -> list[Coroutine[None, None, object]]:
     """Returns the parts that fill and measure the database and the lake."""
     database, follower = mirror.database, mirror.follower
     keep_us, every_seconds = (lake.sql_keep_us, lake.every_seconds) if lake else (None, 60)
-    return [
+    tasks: list[Coroutine[None, None, object]] = [
         follower.run(),
         GapFiller(database, url, follower.store, follower.tracker).run(),
         PrivateSamples(database, url, follower, quota_bytes).run(),
         keep_episodes(mirror, quota_bytes),
-        *([IcebergTables(database, url, follower, lake).run()] if lake else []),
         SqlRetention(database, follower.store, follower.tracker, keep_us).run(every_seconds),
         keep_measuring(folder, database, follower.tracker),
     ]
+    if lake:
+        tasks.append(IcebergTables(database, url, follower, lake).run())
+    return tasks
 
 
 def _stop_on_signals() -> asyncio.Event:
@@ -229,3 +242,13 @@ async def _keep_reporting(
                 _logger.warning("cannot report the mirror's status: %s", error.summary)
             has_warned = True
         await asyncio.sleep(_REPORT_SECONDS)
+
+
+async def _switch_identity(request: Request) -> Response:
+    """Lets the owner of a devnet act as any of its identities. The browser keeps the choice."""
+    fields = dict(parse_qsl((await request.body()).decode(errors="replace")))
+    if (identity := fields.get("identity", "")) not in choices_of(request):
+        raise LedgerError(Code.BAD_REQUEST, f"you cannot switch to {excerpt(identity)} here")
+    response = RedirectResponse(own_target(fields.get("next", "")), HTTPStatus.SEE_OTHER)
+    set_cookie(request, response, CHOICE_COOKIE, identity)
+    return response

@@ -107,7 +107,9 @@ def answer(connection: Connection, path: str) -> Answer:
         raise LedgerError(Code.TILE_NOT_FOUND, f"the certified tree has {size} leaves")
     numbers = range(tile.first, tile.first + tile.width)
     if tile.level is None:
-        items = [_LENGTH.pack(len(each)) + each for each in subtrees.headers(connection, numbers)]
+        items = [
+            _LENGTH.pack(len(header)) + header for header in subtrees.headers(connection, numbers)
+        ]
     else:
         items = subtrees.hashes(connection, tile.level, numbers)
     if len(items) != tile.width:  # a client would keep the short tile for ever

@@ -86,7 +86,7 @@ class HeldSeries:
     @classmethod
     def from_message(cls, message: operator_service_pb2.HeldSeries) -> "HeldSeries | None":
         """Converts the protobuf message; None if it is empty."""
-        counts = {each.name: value for each, value in message.ListFields()}
+        counts = {descriptor.name: value for descriptor, value in message.ListFields()}
         return cls(**counts) if counts else None
 
 
@@ -117,7 +117,10 @@ class Growth:
             optional(message, "bytes_per_day"),
             message.measured_s,
             optional(message, "days_until_full"),
-            {from_node(it.identity, _WARNING_LENGTH_MAX): it.share for it in message.writers},
+            {
+                from_node(writer.identity, _WARNING_LENGTH_MAX): writer.share
+                for writer in message.writers
+            },
         )
 
 
@@ -139,7 +142,7 @@ class DefaultAllowance:
         cls, message: operator_service_pb2.DefaultAllowance
     ) -> "DefaultAllowance | None":
         """Converts the protobuf message; None if it is empty."""
-        used = {from_node(it.member, _WARNING_LENGTH_MAX): it.used_bytes for it in message.uses}
+        used = {from_node(use.member, _WARNING_LENGTH_MAX): use.used_bytes for use in message.uses}
         return cls(message.daily_bytes, used) if message.daily_bytes else None
 
 
@@ -227,7 +230,7 @@ class NodeStatus:
             pool_transactions=message.pool_transactions,
             pool_bytes=message.pool_bytes,
             pool_capacity=message.pool_capacity,
-            peers=tuple(PeerStatus.from_message(each) for each in message.peers),
+            peers=tuple(PeerStatus.from_message(peer) for peer in message.peers),
             disk_free_bytes=message.disk_free_bytes,
             uptime_us=message.uptime_us,
             version=message.version,
@@ -236,7 +239,9 @@ class NodeStatus:
             certified_at_s=message.certified_at_s,
             signed_height=optional(message, "signed_height"),
             evidence_count=message.evidence_count,
-            certificate_days_left={each.node_id: each.days_left for each in message.certificates},
+            certificate_days_left={
+                certificate.node_id: certificate.days_left for certificate in message.certificates
+            },
             shut_out=tuple(message.shut_out),
             clock_ahead_us=message.clock_ahead_us,
             ready=optional(message, "ready"),

@@ -243,8 +243,8 @@ def _from_info(info: error_details_pb2.ErrorInfo, status: status_pb2.Status | No
     for detail in status.details if status else ():
         if detail.Unpack(retry):
             retry_after_us = retry.retry_delay.ToMicroseconds()
-    names = (each for each in info.metadata if each.startswith(METADATA_PREFIX))
-    fields = {each.removeprefix(METADATA_PREFIX): info.metadata[each] for each in names}
+    names = (key for key in info.metadata if key.startswith(METADATA_PREFIX))
+    fields = {name.removeprefix(METADATA_PREFIX): info.metadata[name] for name in names}
     failure = _build(info.reason, status.message if status else "", retry_after_us, fields)
     if isinstance(failure, NotAccepted) and "messages_read" in info.metadata:
         failure.messages_read = int(info.metadata["messages_read"])

@@ -29,8 +29,8 @@ from twinledger.core.twins.state_keys import twin_key
 from twinledger.mirror.database import bulk, schema, values
 from twinledger.mirror.database.connecting import Database, is_sqlite
 from twinledger.mirror.database.deriving.typed_values import typed_rows
+from twinledger.mirror.database.sample_tables import store_samples
 from twinledger.mirror.database.schema import Values
-from twinledger.mirror.database.series_ids import store_samples
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.filtering.filters import parse_search

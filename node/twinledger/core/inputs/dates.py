@@ -182,7 +182,7 @@ def parse_date(text: str, order: str | None) -> int:
     """Returns the microseconds of a date's midnight, or raises as `parse_date_and_clock` does."""
     parts = _DATE_PART.findall(text.lower())
     if len(parts) == len(("year", "month")):
-        parts = [*sorted(parts, key=lambda it: not re.fullmatch(_YEAR, it)), "1"]
+        parts = [*sorted(parts, key=lambda part: not re.fullmatch(_YEAR, part)), "1"]
     if len(parts[0]) == len("yyyy") and parts[0].isdigit():
         order = "ymd"
     elif parts[0] in MONTHS:
@@ -191,7 +191,7 @@ def parse_date(text: str, order: str | None) -> int:
         order = "dmy"
     elif order is None:
         raise UnknownOrderError
-    numbers = {key: MONTHS.get(it) or int(it) for key, it in zip(order, parts, strict=True)}
+    numbers = {key: MONTHS.get(part) or int(part) for key, part in zip(order, parts, strict=True)}
     if len(parts[order.index("y")]) <= len("yy"):
         numbers["y"] = full_year(numbers["y"])
     return (date(numbers["y"], numbers["m"], numbers["d"]) - WALL_EPOCH.date()).days * DAY_US
@@ -202,7 +202,7 @@ def parse_clock(text: str) -> Time | None:
     """Returns a time of day as a time of 1 January 1970, or None."""
     if not (match := CLOCK.fullmatch(text) or CLOCK.fullmatch(_AFTER_OFFSET.sub(r"\1", text))):
         return None
-    hour, minute, second = (int(each or 0) for each in match.group(1, 2, 3))
+    hour, minute, second = (int(digits or 0) for digits in match.group(1, 2, 3))
     fraction, half, offset = match.group(4, 5, 6)
     if minute >= 60 or second >= 60 or (half and not 1 <= hour <= 12):  # noqa: PLR2004
         return None
@@ -224,7 +224,7 @@ def iso_times(texts: list[str]) -> tuple[dict[str, int], bool] | None:
     """Returns ISO times by text, and whether they have an offset; None unless all are alike."""
     # `fromisoformat` alone would take 20260301 and 2026-03-01;12 too.
     shapes = [
-        _ISO_SHAPE.fullmatch(each) for each in set("\n".join(texts).translate(_SHAPE).split("\n"))
+        _ISO_SHAPE.fullmatch(shape) for shape in set("\n".join(texts).translate(_SHAPE).split("\n"))
     ]
     if not shapes[0] or not all(shapes):
         return None
@@ -282,14 +282,14 @@ def _runs_of(pattern: str) -> tuple[re.Pattern[str], list[str]]:
     ):
         if run:
             runs.append(fields := run.replace("%", ""))
-            shape += rf" ?(\d{{1,{sum(_WIDTHS.get(each, 6) for each in fields)}}}+)"
+            shape += rf" ?(\d{{1,{sum(_WIDTHS.get(field, 6) for field in fields)}}}+)"
         else:
             shape += ".+?" if other else r"\s+" if literal.isspace() else re.escape(literal)
     return re.compile(shape, re.IGNORECASE), runs
 
 
 def _padded(digits: str, fields: str) -> str:
-    width = sum(_WIDTHS.get(each, 3) for each in fields)
+    width = sum(_WIDTHS.get(field, 3) for field in fields)
     if len(fields) == 1 or len(digits) == width:
         return digits
     if fields.endswith("f"):

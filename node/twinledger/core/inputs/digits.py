@@ -54,7 +54,7 @@ def is_in_doubt(text: str, value: object, *, is_measured: bool) -> bool:
 
 def may_be_padding(numerals: Sequence[str]) -> bool:
     """Returns whether the zeros with which some numbers of a column begin are a logger's."""
-    if any("." in each or "," in each for each in numerals):
+    if any("." in numeral or "," in numeral for numeral in numerals):
         return True
     codes = filter(_CODE.fullmatch, numerals)
     return len(numerals) >= CELLS_MIN and all(map(PADDED.fullmatch, codes))

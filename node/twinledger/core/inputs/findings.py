@@ -56,11 +56,13 @@ class FindingRecord:
 
 def reported(warnings: Sequence[str]) -> dict[str, Any]:
     """Returns the entries `warnings` and `findings` of an answer."""
-    coded = (each for each in warnings if isinstance(each, Finding))
-    records = tuple(FindingRecord(it.code, it.weight, it, it.fields) for it in coded)
+    coded = (warning for warning in warnings if isinstance(warning, Finding))
+    records = tuple(
+        FindingRecord(finding.code, finding.weight, finding, finding.fields) for finding in coded
+    )
     return {"warnings": warnings, "findings": records}
 
 
 def findings(code: str, texts: Iterable[str], /, **fields: str) -> list[Finding]:
     """Returns a warning of one kind for each text."""
-    return [Finding(code, each, **fields) for each in texts]
+    return [Finding(code, text, **fields) for text in texts]

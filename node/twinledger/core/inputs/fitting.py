@@ -70,7 +70,7 @@ class Target(NamedTuple):
 
     @classmethod
     def standard(cls, kind: str, path: str, unit: str, misfit: Code) -> "Target":
-        """Returns one for a standard schema, which needs no model."""
+        """Returns the target of a standard schema, which needs no model."""
 
         def conform(value: CanonicalValue) -> CanonicalValue:
             if (stored := STANDARD[kind].fit(value)) is None:
@@ -84,8 +84,8 @@ class Target(NamedTuple):
     ) -> CanonicalValue:
         """See `ResolvedModel.fit`.
 
-        A misfit names the converted number if it `quotes`, or if the unit was in the text. Any
-        other has no value, so that the rows of a table can be counted under one cause.
+        The error names the converted number only with `quotes`, or if the unit was in the text.
+        Otherwise it names no value, so that the rows of a table can be counted under one cause.
         """
         if text and value == text and self.schema.standard in NUMERIC:
             value, own_unit = _measure(text, takes_unit=bool(self.unit))
@@ -112,22 +112,22 @@ class ResolvedModel:
     def __init__(
         self, model_id: str, models: Mapping[str, Model], known: dict[str, CompiledModel]
     ) -> None:
-        """`models` has it and all that it needs. Each is compiled into `known`, unless it is there.
+        """`models` has the model and all that it needs. `known` caches their compiled forms.
 
         Raises:
             LedgerError: as the ledger would if the model were registered.
         """
         begun = set[str]()  # a model that is not registered yet may need itself
 
-        def compiled(each: str) -> CompiledModel | None:
-            if each in models and each not in known and each not in begun:
-                begun.add(each)
-                known[each] = compile_model(read_model(models[each]), compiled)
-            return known.get(each)
+        def compiled(needed_id: str) -> CompiledModel | None:
+            if needed_id in models and needed_id not in known and needed_id not in begun:
+                begun.add(needed_id)
+                known[needed_id] = compile_model(read_model(models[needed_id]), compiled)
+            return known.get(needed_id)
 
         compiled(model_id)
         self.compiled: CompiledModel = known[model_id]
-        self.parts: Mapping[str, Part] = {each.path: each for each in all_parts(model_id, models)}
+        self.parts: Mapping[str, Part] = {part.path: part for part in all_parts(model_id, models)}
         self._relationship_tables: dict[str, Table] = {}
         self.type_of: Callable[[Slot, str], ValueType | None] = lru_cache(_PATHS_KEPT)(
             self._type_of
@@ -240,19 +240,19 @@ def _adapted(
     if isinstance(value, list):
         return [_adapted(item, inner.array, schemas) for item in value]
     if isinstance(value, dict):
-        fields = {each.name: each.quantity.schema for each in inner.object.fields}
+        fields = {field.name: field.quantity.schema for field in inner.object.fields}
         return {
             key: _adapted(item, fields.get(key, inner.map.schema), schemas)
             for key, item in value.items()
         }
-    named = {each.name: from_wire(each.value, WIDEST_LIMITS) for each in inner.enum.values}
+    named = {entry.name: from_wire(entry.value, WIDEST_LIMITS) for entry in inner.enum.values}
     word = _retyped(value, "string", text)
     # A text that is one value of an enum and the name of another is the value.
     if isinstance(word, str) and (word in named or word in named.values()):
         return word if word in named.values() else named[word]
-    return _standard_form(
-        _measure(text, takes_unit=False)[0] if value == text else value, "integer"
-    )
+    if value == text:
+        value, _ = _measure(text, takes_unit=False)
+    return _standard_form(value, "integer")
 
 
 def _standard_form(value: CanonicalValue, kind: str) -> CanonicalValue:
@@ -262,8 +262,9 @@ def _standard_form(value: CanonicalValue, kind: str) -> CanonicalValue:
     if kind == "time" and isinstance(value, str) and re.fullmatch(r"\d?\d:\d\d", value):
         return f"{value:0>5}:00"
     if kind == "dateTime" and isinstance(value, str):
-        stays = STANDARD[kind].fit(value) or value.removeprefix("-").isdecimal()
-        return value if stays else rfc_3339(value) or value
+        is_count = value.removeprefix("-").isdecimal()
+        if not is_count and not STANDARD[kind].fit(value):
+            return rfc_3339(value) or value
     return value
 
 

@@ -1,5 +1,7 @@
 """Makes the answer for a raised event or for a row of `episode_alarms`, by the reader's rights."""
 
+from collections import Counter
+from contextlib import nullcontext
 from dataclasses import replace
 from typing import Final
 
@@ -9,17 +11,28 @@ from twinledger.core.ledger.limits import MINUTE_US
 from twinledger.core.ledger.names import IdentityName
 from twinledger.core.ledger.transaction import TransactionId
 from twinledger.core.twins.access_rules import EVENTS
-from twinledger.core.twins.records import Origin
-from twinledger.core.twins.rules.records import version_name
+from twinledger.core.twins.custody import find_custody
+from twinledger.core.twins.records import SAMPLE_LEAD_US_MAX, Origin
+from twinledger.core.twins.rules.records import split_version_name, version_name
 from twinledger.mirror.alarms import access, sentences
-from twinledger.mirror.alarms.answers import NOTICES, AlarmClosing, RaisedAlarm, Spell
+from twinledger.mirror.alarms.answers import (
+    NOTICES,
+    AlarmClosing,
+    AlarmCustodian,
+    RaisedAlarm,
+    Spell,
+)
 from twinledger.mirror.alarms.correctors import correction_of, is_outdated
-from twinledger.mirror.alarms.custodians import custodians_of
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.bulk import all_rows
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, Kind, Verdict
+from twinledger.mirror.episodes.pieces import State
+from twinledger.mirror.episodes.stores import private_store
 from twinledger.mirror.episodes.tracks import condition_of
+from twinledger.mirror.reading import custody
 from twinledger.mirror.reading.sql import large_values, rights
+from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 
 _ALARMS: Final = schema.alarms.c
@@ -34,6 +47,15 @@ _RESOLVED: Final = {
     Kind.RECALL: "The rule {} has reached the twins that it had skipped.",
     Kind.UNSENT: "The rule {} has sent its command, or its condition has ended.",
 }
+
+_HeldTime = tuple[int, int]
+"""The start and the length of a time in which a condition held."""
+_EPISODES_MAX: Final = 2_000
+_EPISODES: Final = f"""SELECT start_us, held_us
+    FROM episodes JOIN episode_tracks USING (twin_id, rule)
+    WHERE twin_id = ? AND rule = ? AND rule_version = ? AND NOT as_recorded
+    AND state = '{State.HELD}' AND start_us BETWEEN ? AND ? - 1
+    ORDER BY start_us DESC LIMIT {_EPISODES_MAX}"""  # noqa: S608 - constants
 
 
 def of_event(view: View, twin_id: str, version: int) -> RaisedAlarm:
@@ -91,12 +113,12 @@ def reach_us(view: View, row: Alarm) -> int:
 
 
 def _summed_up(view: View, alarm: RaisedAlarm) -> RaisedAlarm:
-    alarm = replace(alarm, custodians=custodians_of(view, alarm))
+    alarm = replace(alarm, custodians=_custodians_of(view, alarm))
     return replace(alarm, summary=sentences.summary(alarm))
 
 
 def _event(view: View, twin_id: str, version: int) -> RaisedAlarm:
-    columns = (each for each in _ALARMS if each.name not in ("text", "json"))
+    columns = (column for column in _ALARMS if column.name not in ("text", "json"))
     json = large_values.small(_ALARMS.json).label("json")
     row = view.row(select(*columns, json).filter_by(twin_id=twin_id, version=version))
     rights.confirm(view, row.twin_id, [f"{EVENTS}/{row.name}"])
@@ -157,3 +179,51 @@ def _episode(view: View, row: Alarm) -> Spell | None:
     is_sum = row.start_us + (row.held_us or 0) < (row.counted_us or 0)
     spell = Spell(row.start_us, row.end_us, *figures, confirmed=bool(row.confirmed))
     return replace(spell, is_sum=is_sum, is_too_short=is_too_short)
+
+
+def _custodians_of(view: View, alarm: RaisedAlarm) -> tuple[AlarmCustodian, ...]:
+    """Returns who had the twin during an alarm, in order of time; nobody if that is not known."""
+    twin_id, spell = alarm.twin_id, alarm.episode
+    if alarm.rule and spell is None:  # a firing's time does not say who had it when it began
+        return ()
+
+    def load() -> list[custody.Tenure]:
+        if find_custody(view.state, twin_id) is None:
+            return []
+        return custody.tenures(view, [twin_id], custody.Holder.CUSTODIAN)[twin_id]
+
+    tenures = view.once((_custodians_of, twin_id), load)
+    if spell is None:
+        held = _shares(tenures, [(alarm.time_us, 0)])
+    elif not spell.is_sum:
+        held = _shares(tenures, [(spell.start_us, spell.held_us)])
+    else:
+        end_us = spell.end_us or view.visibility.time_us + SAMPLE_LEAD_US_MAX
+        members = _shares(tenures, [(spell.start_us, end_us - spell.start_us)])
+        held = dict.fromkeys(members, spell.held_us)
+        if len(members) > 1:  # one may have had it only between two spells
+            held = _shares(tenures, _parts_of_sum(view, alarm, spell, end_us))
+    custodians = (AlarmCustodian(member, us if spell else None) for member, us in held.items())
+    return () if "" in held else tuple(custodians)
+
+
+def _shares(tenures: list[custody.Tenure], parts: list[_HeldTime]) -> dict[str, int]:
+    """Returns for how long each member had the twin during some times."""
+    held = Counter[str]()
+    for member, period in tenures:
+        for from_us, length_us in parts:
+            if part := period.within(Period.of(from_us, from_us + max(length_us, 1))):
+                held[member] += min(part.to_us, from_us + length_us) - part.from_us
+    return held
+
+
+def _parts_of_sum(view: View, alarm: RaisedAlarm, spell: Spell, end_us: int) -> list[_HeldTime]:
+    """Returns the episodes that a sum adds up; none if a new version of the rule replaced them."""
+    key = (alarm.twin_id, *split_version_name(alarm.rule or ""))
+    with private_store(view) if alarm.is_private else nullcontext(view.connection) as store:
+        rows = all_rows(store, _EPISODES, *key, spell.start_us, end_us) if store else []
+    if not rows or rows[-1][0] != spell.start_us:
+        return []
+    (newest_us, _), *earlier = ((start_us, held_us) for start_us, held_us in rows)
+    rest_us = spell.held_us - sum(held_us for _, held_us in earlier)  # the newest may go on
+    return [(newest_us, rest_us), *earlier] if 0 <= rest_us <= end_us - newest_us else []

@@ -83,9 +83,9 @@ def page(
     (below,) = paging.position or (INT_MAX,)
     for record in _readable(view, query, below, work_max):
         summary = _summary(view, record)
-        if (only_open and summary.status is not Standing.OPEN) or (
-            waiting and not summary.waits_for_you
-        ):
+        if only_open and summary.status is not Standing.OPEN:
+            continue
+        if waiting and not summary.waits_for_you:
             continue
         if len(items) == limit or page_work > PAGE_WORK_MAX:
             return paging.page(items, [items[-1].number])
@@ -180,10 +180,10 @@ def get(view: View, number: int) -> ApprovalDetail:
     summary, operations = _summary(view, record), tuple(record.messages())
     is_open = summary.status is Standing.OPEN
     return ApprovalDetail(
-        **{each.name: getattr(summary, each.name) for each in fields(summary)},
+        **{field.name: getattr(summary, field.name) for field in fields(summary)},
         hash=record.hash,
         operations=operations,
-        sentences=tuple(describe(each, done=False) for each in operations),
+        sentences=tuple(describe(operation, done=False) for operation in operations),
         rule_changes=tuple(_rule_changes(view, record, operations)) if is_open else (),
         attempt=chain.newest_attempt(view, number),
         closed=record.closed.origin if record.closed else None,
@@ -195,9 +195,7 @@ def _summary(view: View, record: ApprovalRecord) -> ApprovalSummary:
     time_us = view.visibility.time_us
     status, obstacle = Standing(record.status_at(time_us)), None
     # Anybody can ask about any twin, and must not learn by that when a hidden one changes.
-    if status is Standing.OPEN and (
-        _is_asked(view, record) or all(map(view.visibility.knows, record.twins))
-    ):
+    if status is Standing.OPEN and _may_learn_of_changes(view, record):
         obstacle = approval_ground.outdated(view.state, record, time_us) or None
         status = Standing.OUTDATED if obstacle else status
     is_open = status is Standing.OPEN
@@ -218,8 +216,9 @@ def _summary(view: View, record: ApprovalRecord) -> ApprovalSummary:
     )
 
 
-def _is_asked(view: View, record: ApprovalRecord) -> bool:
-    return view.visibility.whole or record.seat_of(view.reader) is not None
+def _may_learn_of_changes(view: View, record: ApprovalRecord) -> bool:
+    is_asked = view.visibility.whole or record.seat_of(view.reader) is not None
+    return is_asked or all(view.visibility.knows(twin_id) for twin_id in record.twins)
 
 
 def _answer(view: View, seat: Seat, *, is_open: bool) -> PartyAnswer:
@@ -238,9 +237,15 @@ def _answer(view: View, seat: Seat, *, is_open: bool) -> PartyAnswer:
 def _rule_changes(
     view: View, record: ApprovalRecord, operations: tuple[Operation, ...]
 ) -> Iterator[RuleChanges]:
-    moved = {each.migrate_twin.twin_id or each.transfer_twin.twin_id for each in operations}
-    moved |= {each.end_rule.twin_id for each in operations}
-    listed = {each.transfer_twin.twin_id: tuple(each.transfer_twin.rules) for each in operations}
+    moved = {
+        operation.migrate_twin.twin_id or operation.transfer_twin.twin_id
+        for operation in operations
+    }
+    moved |= {operation.end_rule.twin_id for operation in operations}
+    listed = {
+        operation.transfer_twin.twin_id: tuple(operation.transfer_twin.rules)
+        for operation in operations
+    }
     for twin_id in sorted(moved - {""}):
         following = listed.get(twin_id, ())
         twin = find_twin(view.state, TwinId(twin_id))

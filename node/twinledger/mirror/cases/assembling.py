@@ -97,7 +97,7 @@ class _Assembly:
     def __init__(self, scope: Scope, draft: Draft) -> None:
         self._scope, self._draft = scope, draft
         self._related = related = Related(scope)
-        choose_values(scope, [*{each.other_id for each in related.parts}])
+        choose_values(scope, [*{part.other_id for part in related.parts}])
         self._states = States(scope, draft, end_height(scope, related.heights()))
         self._series = [
             SeriesTotals(scope, draft, key.removeprefix(SERIES_PREFIX))
@@ -149,7 +149,7 @@ class _Assembly:
         self._fittings = self._related.fitting_queue(draft, self._parts.added)
         self._fittings.fill(draft, draft.room // 2)
         self._open_alarms.fill(draft, draft.room // 2)
-        charts = [each for each in self._series if each.is_chart]
+        charts = [series for series in self._series if series.is_chart]
         self._states.add_between(draft.room // 2 if charts else draft.room)
         self._add_models(room // 10, [slot.holder for slot, _ in draft.records("leaf")])
         for position, series in enumerate(charts):
@@ -160,22 +160,25 @@ class _Assembly:
         """Adds the models of some twins in the draft, each with all that it builds on."""
         draft, floor = self._draft, self._draft.room - bytes_max
         height = self._scope.newest if self._series or self._custody.total else self._states.end
-        records = [each for slot, each in draft.records("twin") if slot.holder in twin_ids]
+        records = [record for slot, record in draft.records("twin") if slot.holder in twin_ids]
         for part in reversed(records):
             model = TwinRecord.decode(part.id, part.record).model
             if model.startswith(CHECKED_PREFIX) and model not in self._models:
                 needed = self._needed(model)
-                held = sum(map(len, map(self._needed, filter(self._models.get, self._models))))
-                self._models[model] = held + len(needed) <= MODELS_MAX and draft.add(
-                    draft.values(height, [*map(model_key, needed)]), draft.room - floor
+                added = [other for other, is_added in self._models.items() if is_added]
+                count = len(needed) + sum(len(self._needed(other)) for other in added)
+                keys = [model_key(model_id) for model_id in needed]
+                self._models[model] = count <= MODELS_MAX and draft.add(
+                    draft.values(height, keys), draft.room - floor
                 )
 
     def _needed(self, model_id: str) -> list[str]:
+        """Returns a model and all that it builds on, but not many more than `MODELS_MAX`."""
         models, needed = models_of(self._scope.view), [model_id]
-        for each in needed:
+        for needed_id in needed:
             if len(needed) <= MODELS_MAX:
-                needs = dict.fromkeys(read_model(models[each]).needs)
-                needed += [it for it in needs if it not in needed]
+                needs = dict.fromkeys(read_model(models[needed_id]).needs)
+                needed += [other for other in needs if other not in needed]
         return needed
 
     def choices(self) -> Iterator[str]:
@@ -225,7 +228,7 @@ class _Assembly:
             yield "Related twins: none that you may read was related in the period."
         yield from self._related.omissions(self._draft)
         yield from scope.left_out
-        yield from (f"The creation: {each}." for each in self._creation.refused)
+        yield from (f"The creation: {reason}." for reason in self._creation.refused)
         if self._creation.cut:
             yield f"The creation: there is no room. {LARGER}"
         for model, is_added in self._models.items():
@@ -235,6 +238,8 @@ class _Assembly:
 
 def _advice(queue: Queue[Row[Any]]) -> str:
     """Returns the end of the sentence about dated items for which there was no room."""
-    listed, added = ([it.time_us for it in each] for each in (queue.items, queue.added))
-    has_ends = bool(added) and (min(listed), max(listed)) == (min(added), max(added))
-    return "The first and the last ones are included. " * has_ends + LARGER
+    listed_us = [item.time_us for item in queue.items]
+    added_us = [item.time_us for item in queue.added]
+    if added_us and (min(listed_us), max(listed_us)) == (min(added_us), max(added_us)):
+        return f"The first and the last ones are included. {LARGER}"
+    return LARGER

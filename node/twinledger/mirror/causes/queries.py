@@ -82,7 +82,7 @@ def firings(
     if paging.position:
         start = sql_position(*paging.position)
         query = query.where(_FIRINGS.height <= paging.position[0], tuple_(*_POSITION) < start)
-    rows = view.rows(query.order_by(*(each.desc() for each in _POSITION)).limit(limit + 1))
+    rows = view.rows(query.order_by(*(column.desc() for column in _POSITION)).limit(limit + 1))
     explained = [*explaining.explained(paging.view, rows[:limit])]
     _, last = split(rows, len(explained) or 1, lambda row: row[: len(_POSITION)])
     return paging.page(explained, last)
@@ -106,7 +106,7 @@ def corrected_firing(view: View, twin_id: str, version: int = 1) -> ExplainedFir
         _FIRINGS.position + _FIRINGS.effects >= update.operation_index,
     )
     for firing in explaining.explained(view, view.rows(query)):
-        made = {(each.update.twin_id, each.update.version) for each in firing.effects}
+        made = {(effect.update.twin_id, effect.update.version) for effect in firing.effects}
         if firing.corrections and (twin_id, version) in made:
             return firing
     return None

@@ -21,12 +21,12 @@ from sqlalchemy import Connection, Row, Select, Table, false, func, literal, nul
 
 from twinledger.core.ledger.domains import ZERO_HASH
 from twinledger.core.ledger.header import BlockHeader
-from twinledger.core.ledger.limits import HOUR_US
+from twinledger.core.ledger.limits import DAY_US, HOUR_US
 from twinledger.core.ledger.receipt import EventKind, Refusal, receipts_match
 from twinledger.core.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.core.twins.numbers import double_if_equal
 from twinledger.core.twins.series.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
-from twinledger.mirror.database import corrected_samples, schema, subtrees
+from twinledger.mirror.database import bulk, sample_tables, schema, subtrees
 from twinledger.mirror.database.alarm_tables import CLOSED_ALARMS, COUNTED_ALARMS
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database, is_sqlite, streamed
@@ -34,15 +34,17 @@ from twinledger.mirror.database.deriving.changes import ChangeRows
 from twinledger.mirror.database.deriving.history_rows import HistoryRows
 from twinledger.mirror.database.deriving.state_rows import rows_of
 from twinledger.mirror.database.findings import Finding, Findings
-from twinledger.mirror.database.moved_checks import note_moved_samples
+from twinledger.mirror.database.moved_samples import batches_of_day, name_of, recorded_rows
 from twinledger.mirror.database.position import Position, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.state_tables import COUNTED_TWINS
 from twinledger.mirror.database.stored_changes import StoredPast, lacking_changes
+from twinledger.mirror.database.stretches import SampleRow, Stretch, divide
 from twinledger.mirror.database.values import NO_VALUE, columns, sample_of, value_of
 from twinledger.mirror.database.versions.checking import unsound_heights
+from twinledger.mirror.database.versions.lookups import query_rows
 
 _PENDING_ROWS_MAX: Final = 20_000
 _PENDING_BYTES_MAX: Final = 16 << 20
@@ -62,8 +64,14 @@ _CHECKED_APART: Final = (
 )
 _AS_RAISED: Final = select(*[*schema.alarms.c][:-2], false(), null())
 _RECORDED_SAMPLES: Final = select(
-    schema.series_ids.c.twin_id, schema.series_ids.c.series, *[*corrected_samples.AS_RECORDED.c][1:]
-).where(schema.series_ids.c.series_id == corrected_samples.AS_RECORDED.c.series_id)
+    schema.series_ids.c.twin_id, schema.series_ids.c.series, *[*sample_tables.AS_RECORDED.c][1:]
+).where(schema.series_ids.c.series_id == sample_tables.AS_RECORDED.c.series_id)
+
+_MOVED: Final = schema.moved_stretches.c
+_SAMPLES_AT_END: Final = """SELECT series_id, time_us, version, position, type, number, text, json,
+    height FROM sample_rows WHERE series_id = ? AND time_us = ? AND version = ?"""
+_ANY_CORRECTION: Final = """SELECT 1 FROM corrections
+    WHERE twin_id = ? AND series = ? AND time_us BETWEEN ? AND ? LIMIT 1"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +114,7 @@ def check(database: Database) -> Report:
             records = _check_state(connection, position.newest, Roots(scratch), findings)
         state_is_sound = position.height is not None and not findings.listed
         if _has(connection, schema.moved_days):
-            note_moved_samples(connection, findings)  # `_History` compares them
+            _note_moved_samples(connection, findings)  # `_History` compares them
         transactions = _History(connection, position, findings).check()
         if _has(connection, schema.series_ids):
             _check_series_ids(connection, findings)
@@ -160,7 +168,7 @@ def _note_stored(
 ) -> None:
     if query is None:
         version = _version(connection)
-        query = select(*(_stored(each, version) for each in table.columns))
+        query = select(*(_stored(column, version) for column in table.columns))
     for rows in streamed(connection, query):
         findings.note_rows(table, map(tuple, rows), stored=True)
 
@@ -372,7 +380,7 @@ def _check_series_ids(connection: Connection, findings: Findings) -> None:
 
 def _check_replaced_keys(connection: Connection, findings: Findings) -> None:
     rows, replaced = schema.sample_rows, schema.replaced_samples
-    has_sample = select(rows).where(corrected_samples.same_sample(rows, replaced)).exists()
+    has_sample = select(rows).where(sample_tables.same_sample(rows, replaced)).exists()
     strays = select(*replaced.primary_key).where(~has_sample)
     for key in chain.from_iterable(streamed(connection, strays)):
         findings.add(replaced.name, key, "is of no sample")
@@ -382,10 +390,10 @@ def _check_corrected_samples(connection: Connection, findings: Findings) -> None
     """Applies every correction again to the samples as they were recorded."""
     rows, replaced = schema.sample_rows, schema.replaced_samples
     with findings.unless_unreadable(replaced, ()):
-        for current, earlier in corrected_samples.expected_rows(connection):
+        for current, earlier in sample_tables.expected_rows(connection):
             findings.note_rows(rows, current, stored=False)
             findings.note_rows(replaced, earlier, stored=False)
-    is_corrected = select(replaced).where(corrected_samples.same_sample(rows, replaced)).exists()
+    is_corrected = select(replaced).where(sample_tables.same_sample(rows, replaced)).exists()
     _note_stored(connection, rows, findings, select(rows).where(is_corrected))
     _note_stored(connection, replaced, findings)
     findings.compare("the corrections")
@@ -433,3 +441,39 @@ def _check_digests(connection: Connection, position: Position, findings: Finding
                 continue
             if totals is None or digest != totals.digest:
                 findings.add(schema.samples.name, key, "this hour differs from its totals' digest")
+
+
+def _note_moved_samples(connection: Connection, findings: Findings) -> None:
+    """Notes the samples that have moved to a lake as stored ones, and reports false stretches."""
+    for day in connection.execute(select(schema.moved_days)).all():
+        samples, last_height = 0, 0
+        with findings.unless_unreadable(schema.moved_days, day[:1]):
+            for batch in batches_of_day(connection, day.from_us):
+                for stretch, rows in zip(batch, recorded_rows(connection, batch), strict=True):
+                    _note_stretch(connection, findings, stretch, sorted(rows))
+                    samples, last_height = (
+                        samples + len(rows),
+                        max(last_height, stretch.last_height),
+                    )
+            if samples != day.samples or last_height > day.last_height:
+                findings.add(schema.moved_days.name, day[:1], "differs from its stretches")
+    has_day = (_MOVED.first_us // DAY_US * DAY_US).in_(select(schema.moved_days.c.from_us))
+    strays = select(_MOVED.series_id, _MOVED.first_us).where(~has_day)
+    for key in chain.from_iterable(streamed(connection, strays)):
+        findings.add(schema.moved_stretches.name, key, "is of no day")
+
+
+def _note_stretch(
+    connection: Connection, findings: Findings, stretch: Stretch, rows: list[SampleRow]
+) -> None:
+    name, times = name_of(connection, stretch.series_id), (stretch.first_us, stretch.last_us)
+    findings.note_rows(schema.samples, ((*name, *row[1:]) for row in rows), stored=True)
+    firsts, lasts = (
+        sorted(
+            map(SampleRow._make, query_rows(connection, _SAMPLES_AT_END, (stretch.series_id, *end)))
+        )
+        for end in zip(times, (stretch.first_version, stretch.last_version), strict=True)
+    )
+    formed = map(Stretch.of, divide([*firsts, *rows, *lasts], (), stretch.last_height))
+    if [*formed] != [stretch] or bulk.first_row(connection, _ANY_CORRECTION, (*name, *times)):
+        findings.add(schema.moved_stretches.name, stretch[:2], "differs from the stored blocks")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import re
 import sqlite3
@@ -21,7 +20,7 @@ from sqlalchemy.exc import OperationalError
 from twinledger.core.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.failures import file_error, typed_errors
 from twinledger.mirror.database.position import identify
-from twinledger.system.files import paths
+from twinledger.system.files import paths, platform
 
 TIME_LIMIT_S: Final = 10.0
 """How long a snapshot may be used, unless its reader says otherwise."""
@@ -193,14 +192,13 @@ class Database:
                 path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
                 lock = os.open(f"{path}-lock", os.O_CREAT | os.O_RDWR, 0o600)
                 stack.callback(os.close, lock)
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                if not platform.try_lock(lock):
+                    raise LedgerError(Code.DATABASE_IN_USE, self.name)
                 # Never open an existing one: closing it would drop the locks of our readers.
                 if not paths.exists(path):
                     for leftover in ("wal", "shm"):
                         Path(f"{path}-{leftover}").unlink(missing_ok=True)
                     path.touch(mode=0o600)
-            except BlockingIOError:
-                raise LedgerError(Code.DATABASE_IN_USE, self.name) from None
             except OSError as error:
                 raise file_error(self.name, error) from None
             yield
@@ -319,9 +317,9 @@ def _begin_on_server(connection: Connection, time_limit_s: float | None) -> None
 def _setting(connection: Connection, scope: str, statement_limit_ms: int) -> str:
     """Returns the statements that apply `_SETTINGS` to a transaction (LOCAL) or a SESSION."""
     version = driver_of(connection).info.server_version // 10_000
-    known = (each for each, since in _SETTINGS.items() if version >= since)
+    known = (setting for setting, since in _SETTINGS.items() if version >= since)
     settings = (f"statement_timeout = {statement_limit_ms}", *known)
-    return ";".join(f"SET {scope} {each}" for each in settings)
+    return ";".join(f"SET {scope} {setting}" for setting in settings)
 
 
 def _server_process(driver: Any) -> int:

@@ -85,7 +85,7 @@ def identify(
         detail = f"{database_name} is not migrated yet from version {label.version}"
         raise LedgerError(Code.DATABASE_OLDER, detail)
     tables = schema.metadata.tables.values()
-    required = {each.name for each in tables if schema.is_in_version(each, label.version)}
+    required = {table.name for table in tables if schema.is_in_version(table, label.version)}
     if missing := required.difference(inspect(connection).get_table_names()):
         raise LedgerError(Code.DATABASE_DAMAGED, f"{database_name} lacks the table {min(missing)}")
     return label.chain_id

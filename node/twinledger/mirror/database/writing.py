@@ -30,14 +30,17 @@ from twinledger.mirror.database import (
 from twinledger.mirror.database.alarm_tables import reopen_alarms, store_alarms
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database, begin_changing_schema
-from twinledger.mirror.database.corrected_samples import apply_corrections, undo_corrections
 from twinledger.mirror.database.deriving.changes import ChangeRows, Writes
 from twinledger.mirror.database.deriving.history_rows import HistoryRows
 from twinledger.mirror.database.failures import is_database_failure, typed_errors
 from twinledger.mirror.database.migrations import FORMAT, migrated_as
 from twinledger.mirror.database.position import Position, identify, read_label, read_position
 from twinledger.mirror.database.roots import Roots, scratch_database
-from twinledger.mirror.database.series_ids import store_samples
+from twinledger.mirror.database.sample_tables import (
+    apply_corrections,
+    store_samples,
+    undo_corrections,
+)
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
 from twinledger.mirror.database.values import storable
@@ -154,7 +157,7 @@ class Writer:
                 for chunk in filter(None, _chunks(StoredState(connection).scan(b""))):
                     roots.add(chunk)
                     last_key = chunk[-1][0]
-            for chunk in _chunks(dropwhile(lambda each: b"" < each[0] <= last_key, records)):
+            for chunk in _chunks(dropwhile(lambda record: b"" < record[0] <= last_key, records)):
                 with self._continuing(newest) as connection, _refusing_bad_records():
                     roots.add(chunk)
                     state_tables.add_records(connection, chunk)

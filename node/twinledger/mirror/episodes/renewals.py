@@ -15,7 +15,6 @@ from twinledger.core.twins.rules.records import split_version_name, version_name
 from twinledger.mirror.database import bulk, episode_schema
 from twinledger.mirror.episodes import corrections, dating, lookups, troubles
 from twinledger.mirror.episodes.alarm_rows import Alarm, AlarmState, AlarmTable, Kind, Verdict
-from twinledger.mirror.episodes.dead_times import DeadTimes
 from twinledger.mirror.episodes.figures import (
     RETURNING,
     corrected,
@@ -32,6 +31,40 @@ EVENTS_MAX: Final = 1_000
 """The new events of one track that one step takes."""
 _CORRECTED_EVENTS_MAX: Final = 20
 """The same if it is corrected, since each may have samples read."""
+
+
+class _DeadTimes:
+    """The dead times that a track's alarms begin, for the episodes without a firing.
+
+    It takes the alarms in the order of their times. An alarm holds back no episode whose readings
+    came before its own. A mirror that ran all the time has listed that episode already, so one that
+    reads both at once must list it too.
+    """
+
+    def __init__(self, length_us: int) -> None:
+        self._length_us = length_us
+        self._ends_us: dict[int, int] = {}
+        """By the block from which each counts."""
+
+    def begin(self, alarm: Alarm, episode: Episode | None) -> None:
+        """Adds an alarm's dead time."""
+        if not self._length_us or alarm.verdict == Verdict.UNFOUNDED:
+            return
+        height = min(alarm.height, (episode and episode.heard_height) or END_US)
+        if alarm.corrected_height and alarm.recorded_start_us is None:
+            height = max(height, alarm.corrected_height)
+        running = self._ends_us.items()
+        self._ends_us = {
+            since: end_us for since, end_us in running if since < height and end_us > alarm.time_us
+        }
+        self._ends_us[height] = alarm.time_us + self._length_us
+
+    def end_us(self, episode: Episode) -> int:
+        """Returns the time until which an episode is held back, or 0."""
+        height = episode.heard_height or END_US
+        return max(
+            (end_us for since, end_us in self._ends_us.items() if since <= height), default=0
+        )
 
 
 def update(table: AlarmTable, track: Track, periods: list[tuple[int, int]]) -> bool:
@@ -134,9 +167,9 @@ def _renew(matching: Matching) -> None:
     bulk.upsert(table.store, episode_schema.firings, links)
 
 
-def _earlier_dead_times(matching: Matching) -> DeadTimes:
+def _earlier_dead_times(matching: Matching) -> _DeadTimes:
     dead_us = matching.track.inputs.condition.rule.dead_time_us
-    dead_times = DeadTimes(dead_us)
+    dead_times = _DeadTimes(dead_us)
     for row in matching.stored(matching.from_us - dead_us, matching.from_us) if dead_us else ():
         own = matching.layer.episodes(row.from_us, row.to_us)
         dead_times.begin(row, next((it for it in own if it.state == State.HELD), None))

@@ -117,7 +117,7 @@ class Follower:
         return await self.tracker.wait_beyond(height)
 
     async def open(self) -> None:
-        """Looks at the database. One that is down or full is tried again by `run`.
+        """Opens the database. If it is down or full, `run` tries again.
 
         Raises:
             LedgerError: waiting cannot help, as with the database of another ledger or version.
@@ -167,7 +167,7 @@ class Follower:
                     if self.tracker.failures > 1:  # not for a node that merely restarts
                         await self._link.ask_others()
         except ExceptionGroup as group:
-            raise _first_of(group) from None
+            raise _first_error(group) from None
 
     async def _use_node(self, lingering: asyncio.TaskGroup) -> None:
         """Connects and follows, until the node does not answer."""
@@ -178,11 +178,11 @@ class Follower:
                 self._ledger = ledger
                 self._has_tried.set()
                 async with asyncio.TaskGroup() as tasks:
-                    tasks.create_task(self._watch(ledger))
-                    tasks.create_task(self._keep_taking(ledger))
-                    tasks.create_task(self._keep_time(ledger))
+                    tasks.create_task(self._keep_asking_status(ledger))
+                    tasks.create_task(self._keep_taking_blocks(ledger))
+                    tasks.create_task(self._keep_reading_time(ledger))
             except (LedgerError, ExceptionGroup) as error:
-                self._fail(error)
+                self._note_failure(error)
             finally:
                 was_shared, self._ledger = self._ledger is not None, None
                 self._has_tried.set()
@@ -190,19 +190,19 @@ class Follower:
             if was_shared:
                 lingering.create_task(_close_later(stack.pop_all()))
 
-    async def _watch(self, ledger: Ledger) -> NoReturn:
+    async def _keep_asking_status(self, ledger: Ledger) -> NoReturn:
         while True:
             await self._link.learn(ledger)
             await asyncio.sleep(_STATUS_SECONDS)
             self.tracker.note_node(await ledger.status())
 
-    async def _keep_time(self, ledger: Ledger) -> NoReturn:
+    async def _keep_reading_time(self, ledger: Ledger) -> NoReturn:
         """Notes when the members have last signed the head, which they do without blocks too."""
         while True:
             with suppress(LedgerError):  # `BlockIntake` reports a node that proves no head
                 signers = (await ledger.prove(proofs.head())).proven.signers
                 was_behind = self.clock.is_behind_own_clock
-                # Half of the signers cannot raise this one.
+                # Half of the signers cannot push the lower median into the future.
                 self.clock.note(median_low(seconds for _, seconds in signers) * SECOND_US)
                 if was_behind and not self.clock.is_behind_own_clock:
                     self._save_time()
@@ -220,7 +220,7 @@ class Follower:
         with suppress(OSError):  # the time runs on in each process, and the disk has its own alarm
             self.clock.save()
 
-    async def _keep_taking(self, ledger: Ledger) -> NoReturn:
+    async def _keep_taking_blocks(self, ledger: Ledger) -> NoReturn:
         while True:
             try:
                 intake = BlockIntake(
@@ -228,15 +228,15 @@ class Follower:
                 )
                 await intake.run()
             except ExceptionGroup as group:
-                if _first_of(group).code in (Code.CONNECTION_LOST, Code.STOPPING):
+                if _first_error(group).code in (Code.CONNECTION_LOST, Code.STOPPING):
                     raise  # the node may return with another certificate
-                self._fail(group)
+                self._note_failure(group)
                 await self._pause()
 
-    def _fail(self, raised: Exception) -> None:
+    def _note_failure(self, raised: Exception) -> None:
         """Records a failure; raises it if the mirror must not go on."""
         self._end_if_stopping()
-        error = _first_of(raised)
+        error = _first_error(raised)
         if error.code is Code.ACCESS_DENIED:
             error = LedgerError(Code.MIRROR_NOT_ALLOWED, self.identity)
         if error.code is Code.MIRROR_NOT_ALLOWED and not self.tracker.has_succeeded:
@@ -245,10 +245,10 @@ class Follower:
 
     async def _pause(self) -> None:
         error = self.progress.error
-        lasting = error is not None and not CATALOGUE[error.code].waiting_helps
-        longest = _LASTING_PAUSE_SECONDS_MAX if lasting else _PAUSE_SECONDS_MAX
+        is_lasting = error is not None and not CATALOGUE[error.code].waiting_helps
+        longest_s = _LASTING_PAUSE_SECONDS_MAX if is_lasting else _PAUSE_SECONDS_MAX
         doublings = min(max(self.tracker.failures - 1, 0), 16)
-        await asyncio.sleep(min(longest, _PAUSE_SECONDS_MIN * 2**doublings))
+        await asyncio.sleep(min(longest_s, _PAUSE_SECONDS_MIN * 2**doublings))
 
 
 async def _close_later(client: AsyncExitStack) -> None:
@@ -256,7 +256,7 @@ async def _close_later(client: AsyncExitStack) -> None:
         await asyncio.sleep(_LINGER_SECONDS)
 
 
-def _first_of(error: Exception) -> LedgerError:
+def _first_error(error: Exception) -> LedgerError:
     """Returns the error that began a failure. A node's records can provoke any exception."""
     while isinstance(error, ExceptionGroup):
         error = error.exceptions[0]

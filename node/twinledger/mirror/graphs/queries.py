@@ -73,8 +73,8 @@ def impact(view: View, twin_id: str, scope: Scope = _EVERYTHING) -> Graph:
     if arriving is None:  # then no twin can be said to have no other supplier
         return _answer(Question.IMPACT, twin_id, search, {twin_id})
     suppliers = {source for source, _, target in arriving if target != twin_id}
-    dry, notes = _unsupplied(view, scope, suppliers - search.depths.keys())
-    supplied = {target for source, _, target in arriving if source not in dry} - {twin_id}
+    unsupplied, notes = _unsupplied(view, scope, suppliers - search.depths.keys())
+    supplied = {target for source, _, target in arriving if source not in unsupplied} - {twin_id}
     remaining = _network_of(search)
     remaining.remove_node(twin_id)
     supplied = _reached(remaining, supplied)
@@ -94,22 +94,26 @@ def _unsupplied(view: View, scope: Scope, twin_ids: set[str]) -> tuple[set[str],
         return set(), (f"Twins may be missing: {text}.",)
     upstream, retired = _network_of(search), search.retired([*search.depths])
     affected, parts = _reached(upstream, retired), nx.condensation(nx.DiGraph(upstream))
-    closed = (parts.nodes[each]["members"] for each, entering in parts.in_degree if not entering)
+    closed = (
+        parts.nodes[component]["members"] for component, entering in parts.in_degree if not entering
+    )
     never_entered = set[str]().union(*closed)
     upstream.remove_nodes_from(retired)
     # A loop that nothing enters, such as a heating circuit, has its source inside. It may still
     # run if a part of it is still a loop, but no relationship says which twin was the source.
     loops = nx.strongly_connected_components(upstream.subgraph(never_entered))
-    circulating = _reached(upstream, {each for loop in loops if len(loop) > 1 for each in loop})
+    circulating = _reached(upstream, {member for loop in loops if len(loop) > 1 for member in loop})
     in_doubt = twin_ids - _reached(upstream, set(upstream) - affected)
-    dry = in_doubt - circulating
+    unsupplied = in_doubt - circulating
     notes = {
-        "These twins supply nothing, as only retired twins supply them": dry,
+        "These twins supply nothing, as only retired twins supply them": unsupplied,
         "These twins count as suppliers, unless the retired twin of their loop was its source": (
-            in_doubt - dry
+            in_doubt - unsupplied
         ),
     }
-    return dry, tuple(f"{text}: {warnings.some_of(ids)}." for text, ids in notes.items() if ids)
+    return unsupplied, tuple(
+        f"{text}: {warnings.some_of(ids)}." for text, ids in notes.items() if ids
+    )
 
 
 def _reached(network: _Network, starts: Collection[str]) -> set[str]:
@@ -135,7 +139,7 @@ def shortest_path(
     )
     steps = {frozenset(step) for step in pairwise(path)}
     answer = _answer(Question.PATH, twin_id, search, set(path))
-    used = [each for each in answer.relationships if {each.source_id, each.target_id} in steps]
+    used = [link for link in answer.relationships if {link.source_id, link.target_id} in steps]
     return replace(answer, cut=None, relationships=tuple(used), paths=(tuple(path),))
 
 
@@ -213,16 +217,16 @@ def answer(
     Raises:
         LedgerError: BAD_REQUEST if the question needs a twin or a target that is not given.
     """
-    graph = _chosen(view, question, twin_id, scope, target_id, backwards=backwards)
-    if unused := set(scope.names) - {each.name for each in graph.relationships}:
+    graph = _answer_by_kind(view, question, twin_id, scope, target_id, backwards=backwards)
+    if unused := set(scope.names) - {link.name for link in graph.relationships}:
         search = Search(view, replace(scope, skip_retired=False))
-        if unknown := next((each for each in sorted(unused) if not search.has_name(each)), None):
+        if unknown := next((name for name in sorted(unused) if not search.has_name(name)), None):
             warning = f"No relationship that you may see is called {unknown}."
             return replace(graph, warnings=(*graph.warnings, warning))
     return graph
 
 
-def _chosen(
+def _answer_by_kind(
     view: View,
     question: Question,
     twin_id: str | None,
@@ -275,7 +279,7 @@ def filtered(view: View, graph: Graph, scope: Scope, where: Filter) -> Graph:
         )
     reached = [twin.id for twin in graph.others]
     kept = twins.among(view, where, reached)
-    links = (each for each in graph.relationships if {each.source_id, each.target_id} <= kept)
+    links = (link for link in graph.relationships if {link.source_id, link.target_id} <= kept)
     chosen = (twin for twin in graph.twins if twin.id in kept)
     notes = (*graph.warnings, *warnings.of_filter(view, where, is_empty=not kept, within=reached))
     return replace(graph, twins=tuple(chosen), relationships=tuple(links), warnings=notes)
@@ -284,14 +288,18 @@ def filtered(view: View, graph: Graph, scope: Scope, where: Filter) -> Graph:
 def with_properties(view: View, graph: Graph, time_us: int | None) -> Graph:
     """Returns an answer whose relationships have their properties, as of an effective time."""
     links = graph.relationships
-    keys = [(x.source_id, f"{RELATIONSHIP_PREFIX}{x.name}/{x.target_id}") for x in links]
+    keys = [
+        (link.source_id, f"{RELATIONSHIP_PREFIX}{link.name}/{link.target_id}") for link in links
+    ]
     by_key = link_properties.of_links(Moment.of(view, time_us), keys)
     described = tuple(
-        DescribedRelationship(x.source_id, x.name, x.target_id, by_key[key]) if key in by_key else x
-        for x, key in zip(links, keys, strict=True)
+        DescribedRelationship(link.source_id, link.name, link.target_id, by_key[key])
+        if key in by_key
+        else link
+        for link, key in zip(links, keys, strict=True)
     )
     notes = graph.warnings
-    if left_out := sum(each is None for each in by_key.values()):
+    if left_out := sum(properties is None for properties in by_key.values()):
         text = f"The properties of {plural(left_out, 'relationship')} are left out."
         notes += (f"{text} Ask a narrower question.",)
     return replace(graph, relationships=described, warnings=notes)
@@ -305,14 +313,20 @@ def _answer(
     ids = sorted(kept)
     models, retired = search.fields(ids)
     ids.sort(key=search.depths.__getitem__)
-    links = [TracedRelationship(*e) for e in search.edges if e[0] in kept and e[2] in kept]
+    links = [
+        TracedRelationship(source, name, target)
+        for source, name, target in search.edges
+        if source in kept and target in kept
+    ]
     return Graph(
         question,
         twin_id,
         search.scope.names,
         search.view.height,
         search.cut,
-        tuple([TracedTwin(t, models[t], search.depths[t], t in retired) for t in ids]),
+        tuple(
+            [TracedTwin(twin, models[twin], search.depths[twin], twin in retired) for twin in ids]
+        ),
         tuple(links),
         warnings=_retirement_warnings(twin_id, search.scope, retired, links),
     )
@@ -326,8 +340,8 @@ def _retirement_warnings(
         return ()
     if scope.skip_retired:  # then only the twin that was asked about can be
         return (f"{twin_id} is retired, so none of its relationships counts.",)
-    ends = Counter(end for each in links for end in {each.source_id, each.target_id} & retired)
-    passed = sorted(each for each, count in ends.items() if count > 1 and each != twin_id)
+    ends = Counter(end for link in links for end in {link.source_id, link.target_id} & retired)
+    passed = sorted(end for end, count in ends.items() if count > 1 and end != twin_id)
     if not passed:
         return ()
     more = f" and {len(passed) - 1:,} more" if len(passed) > 1 else ""

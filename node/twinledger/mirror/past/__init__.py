@@ -1,6 +1,7 @@
 """Proofs of any past height, from the mirror's own tables.
 
-Read in this order: `archive` (the tables as a chain) with `trees`, `prover` (whole bundles),
-`questions` (with a reader's rights), `advice` (for a height that is missing), `jobs` (long work in
-a running mirror). All report `progress`. `replay` fills the gaps between the covered heights.
+Start with `prover`, which makes whole bundles from `archive` (the tables as a chain) and `trees`.
+`questions` applies a reader's rights, and `advice` explains a height that is missing. `jobs` runs
+such long work in a running mirror, and it reports through `progress`. `replay` fills the gaps
+between the covered heights.
 """

@@ -130,11 +130,13 @@ class _BundleBuilder(Builder):
         Below that level it runs through a complete subtree of blocks that the mirror has.
         """
         levels = (height ^ self.newest).bit_length() - 1
-        own = [SubtreeId(level, height >> level ^ 1) for level in range(levels)]
+        lower_siblings = [SubtreeId(level, height >> level ^ 1) for level in range(levels)]
         digest, rest = leaf_hash(self.known.header), self.known.path
         for level in range(levels):
             sibling = self.newest >> level ^ 1
             if sibling << level < self.size:  # at the tree's right edge a level may have none
                 other, rest = rest[:_HASH_SIZE], rest[_HASH_SIZE:]
                 digest = node_hash(digest, other) if sibling & 1 else node_hash(other, digest)
-        return encode_path([*map(self.chain.history_hash, own), digest]) + rest[_HASH_SIZE:]
+        return (
+            encode_path([*map(self.chain.history_hash, lower_siblings), digest]) + rest[_HASH_SIZE:]
+        )

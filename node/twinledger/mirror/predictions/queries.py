@@ -5,11 +5,12 @@ A series that is hidden from the reader is answered like one without samples, an
 
 from dataclasses import dataclass, replace
 from operator import itemgetter
-from typing import Final
+from typing import Any, Final, NamedTuple
 
-from sqlalchemy import select
+from sqlalchemy import Select, select
 
-from twinledger.core.ledger.errors import Code, LedgerError
+from twinledger.core.ledger.canonical import INT_MAX
+from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.names import TwinId
 from twinledger.core.predictions import form, scoring
 from twinledger.core.predictions.form import (
@@ -18,7 +19,7 @@ from twinledger.core.predictions.form import (
     PredictionKind,
 )
 from twinledger.core.predictions.scoring import AnomalyScore, ComparedPoint, Recorded
-from twinledger.core.proofs.series.gaps import merged, refuse_figures
+from twinledger.core.proofs.series.gaps import Gap, merged, refuse_figures
 from twinledger.mirror.database import schema
 from twinledger.mirror.predictions.answers import (
     InputCheck,
@@ -26,19 +27,21 @@ from twinledger.mirror.predictions.answers import (
     Predictors,
     Scorecard,
 )
-from twinledger.mirror.predictions.outcomes import Outcomes
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.series import past_values, units
+from twinledger.mirror.reading.series import past_values, samples, units
 from twinledger.mirror.reading.series.arrivals import missing_in
-from twinledger.mirror.reading.sql import rights, sample_values
-from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.sql import bindings, rights, sample_values
+from twinledger.mirror.reading.sql.lookups import Rows, of_series
 from twinledger.mirror.reading.sql.old_samples import (
+    Kind,
     Need,
     Take,
 )
 from twinledger.mirror.reading.sql.periods import ALWAYS, Period
+from twinledger.mirror.reading.sql.private import gaps
 from twinledger.mirror.reading.sql.private.fleet import Counted
+from twinledger.mirror.reading.sql.private.log import Log
 from twinledger.mirror.reading.view import Budget, View
 
 PREDICTORS_MAX: Final = 100
@@ -56,8 +59,85 @@ _KEY: Final = f"reported/{form.PROPERTY}"
 _CHANGES: Final = schema.changes.c
 
 
+class Outcomes(NamedTuple):
+    """The public and private samples of a series, or only its numbers. A hidden series has none."""
+
+    view: View
+    twin_id: str
+    series: str
+    counted: Counted = Counted.NUMBERS
+
+    @property
+    def is_visible(self) -> bool:
+        """Whether access rules let the reader read the series."""
+        twin, visibility = TwinId(self.twin_id), self.view.visibility
+        return visibility.knows(twin) and visibility.reads_series(twin, self.series)
+
+    @property
+    def log(self) -> Log | None:
+        """Its readable private samples."""
+        return Log.of(self.view, self.twin_id, SERIES_PREFIX + self.series, self.counted)
+
+    def gaps(self, period: Period) -> tuple[Gap, ...] | None:
+        """Returns what the reader lacks of a period; None if it may read nothing."""
+        if not self.is_visible:
+            return None
+        key = SERIES_PREFIX + self.series
+        bound = bindings.find(self.view, self.twin_id, key)
+        if bound is None:
+            return samples.gaps_in(self.view, self.twin_id, key, period)
+        is_erased = all(binding.erased for binding in bound.bindings)
+        if is_erased or bindings.needs_extra(self.view, bound.bindings):
+            return gaps.of_series(self.view, bound, period)
+        with suppress_codes(Code.SERIES_IS_PRIVATE, Code.SERIES_ERASED):
+            return samples.gaps_in(self.view, self.twin_id, key, period)
+        return None
+
+    def within(self, period: Period, count_max: int) -> list[Recorded]:
+        """Returns the samples of a period in order, or raises ANSWER_TOO_LARGE."""
+        if not self.is_visible:
+            return []
+        rows = [*self.view.rows(self._query(period, Take.FIRST, count_max + 1))]
+        if log := self.log:
+            rows += [
+                (sample.time_us, sample.number, sample.height)
+                for sample in log.first(period, count_max + 1)
+            ]
+            rows.sort(key=itemgetter(0))
+        if len(rows) > count_max:
+            detail = (
+                f"the predictions span more than {count_max:,} outcomes; score fewer with a limit"
+            )
+            raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
+        return [Recorded(us, 0.0 if number is None else number, at) for us, number, at in rows]
+
+    def latest(self, period: Period, height: int = INT_MAX) -> Recorded | None:
+        """Returns the last number of a period that was recorded by a height."""
+        if not self.is_visible:
+            return None
+        query = self._query(period, Take.LAST, 1, height)
+        rows = [*self.view.rows(query.where(query.selected_columns.height <= height))]
+        if log := self.log:
+            rows[:0] = [
+                (sample.time_us, sample.number, sample.height)
+                for sample in log.last(period, 1, height)
+            ]
+        return Recorded(*max(rows, key=itemgetter(0))) if rows else None
+
+    def _query(self, period: Period, take: Take, count: int, height: int = INT_MAX) -> Select[Any]:
+        kind = Kind.NUMBERS if self.counted is Counted.NUMBERS else Kind.ANY
+        need = Need(self.twin_id, period, take, count, kind=kind, height=height)
+        rows = Rows.logged(self.view, SERIES_PREFIX + self.series, need)
+        column = rows.table.c
+        query = rows.of(self.twin_id, column.time_us, column.number, column.height)
+        if self.counted is Counted.NUMBERS:
+            query = query.where(column.number.is_not(None))
+        order = (term.desc() if take is Take.LAST else term for term in rows.order())
+        return query.where(period.includes(column.time_us)).order_by(*order).limit(count)
+
+
 @dataclass(frozen=True, slots=True)
-class _Stored:
+class _StoredPrediction:
     version: int
     height: int
     authors: tuple[str, ...]
@@ -73,8 +153,8 @@ class _Converter:
             self._eras = units.eras_of(view, twin_id, SERIES_PREFIX + series)
         self.unit = self._unit_at(height)
 
-    def forecast(self, stored: _Stored) -> _Stored:
-        values = tuple(self._number(each, stored.height) for each in stored.prediction.values)
+    def forecast(self, stored: _StoredPrediction) -> _StoredPrediction:
+        values = tuple(self._number(value, stored.height) for value in stored.prediction.values)
         return replace(stored, prediction=replace(stored.prediction, values=values))
 
     def reading(self, recorded: Recorded) -> Recorded:
@@ -103,8 +183,8 @@ def predictors(view: View, twin_id: str) -> Predictors:
     # Anybody may relate to a twin, so strangers must not be able to crowd its owner out.
     query = query.order_by(twin.owner != owner, link.source_id).limit(PREDICTORS_MAX)
     ids = tuple(source_id for (source_id,) in view.rows(query))
-    for each in ids:
-        rights.confirm(view, each, [_KEY])
+    for predictor_id in ids:
+        rights.confirm(view, predictor_id, [_KEY])
     return Predictors(ids)
 
 
@@ -126,20 +206,20 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
     compared = _compared(view, stored, converter) if is_forecast else {}
     listed = [
         ListedPrediction(
-            each.version,
-            each.height,
-            each.authors,
-            each.prediction.model,
-            each.prediction.inputs,
-            checker.check(each),
-            each.prediction.assumptions,
-            each.prediction.threshold,
-            scoring.score_forecasts(compared[each.version]) if is_forecast else None,
+            entry.version,
+            entry.height,
+            entry.authors,
+            entry.prediction.model,
+            entry.prediction.inputs,
+            checker.check(entry),
+            entry.prediction.assumptions,
+            entry.prediction.threshold,
+            scoring.score_forecasts(compared[entry.version]) if is_forecast else None,
         )
-        for each in stored
+        for entry in stored
     ]
     names = filter(None, (target.series, target.events))
-    gaps = [Outcomes(view, target.twin_id, each).gaps(_period(stored)) for each in names]
+    gaps = [Outcomes(view, target.twin_id, series).gaps(_period(stored)) for series in names]
     readable = None not in gaps
     all_gaps = merged(gap for own in gaps for gap in own or ())
     if view.must_be_whole:
@@ -148,7 +228,7 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
             raise LedgerError(Code.ANSWER_INCOMPLETE, detail)
         refuse_figures(all_gaps, f"the outcomes of {target.twin_id}")
         missing_in(view, _period(stored), target.twin_id)
-    every = [point for each in compared.values() for point in each]
+    all_points = [point for own_points in compared.values() for point in own_points]
     return Scorecard(
         predictor,
         twin.owner,
@@ -158,23 +238,27 @@ def score(view: View, predictor: str, *, limit: int = PREDICTIONS_MAX) -> Scorec
         tuple(listed),
         skipped,
         complete and readable and view.history_from <= 1 and not all_gaps,
-        scoring.score_forecasts(every) if is_forecast else None,
+        scoring.score_forecasts(all_points) if is_forecast else None,
         None if is_forecast else _anomalies(view, stored, readable=readable),
-        _points(stored, every),
+        _points(stored, all_points),
         all_gaps,
     )
 
 
-def _points(stored: list[_Stored], compared: list[ComparedPoint]) -> tuple[tuple[int, float], ...]:
+def _points(
+    stored: list[_StoredPrediction], compared: list[ComparedPoint]
+) -> tuple[tuple[int, float], ...]:
     """Returns one value for each time, so that hindsight never paints over what was foreseen."""
     points: dict[int, float] = {}
-    for each in stored:
-        points.update(zip(each.prediction.times_us, each.prediction.values, strict=True))
-    points.update((each.time_us, each.predicted) for each in compared[::-1] if not each.hindsight)
+    for entry in stored:
+        points.update(zip(entry.prediction.times_us, entry.prediction.values, strict=True))
+    points.update(
+        (point.time_us, point.predicted) for point in compared[::-1] if not point.hindsight
+    )
     return tuple(sorted(points.items()))
 
 
-def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], int, bool]:
+def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_StoredPrediction], int, bool]:
     """Returns the newest predictions, the number of other values, and whether that is all."""
     query = select(*past_values.CHANGE_COLUMNS, _CHANGES.height, _CHANGES.authors)
     query = query.where(_CHANGES.twin_id == predictor, _CHANGES.key == _KEY)
@@ -182,7 +266,7 @@ def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], i
     query = query.order_by(_CHANGES.version.desc()).limit(limit + 1)
     rows = view.rows(query) if view.visibility.reads(predictor, _KEY) else ()
     view = replace(view, budget=Budget())  # a page has several scores, each of many items
-    stored, examined, points, fault = list[_Stored](), 0, 0, ""
+    stored, examined, points, fault = list[_StoredPrediction](), 0, 0, ""
     for row in rows[:limit]:
         value = past_values.changed_value(view, predictor, row)
         if value is past_values.UNKNOWN or points >= POINTS_MAX:
@@ -194,7 +278,9 @@ def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], i
             fault = fault or f"; version {row.version}: {error.summary}"
             continue
         if not stored or prediction.target == stored[0].prediction.target:
-            stored.append(_Stored(row.version, row.height, tuple(row.authors.split()), prediction))
+            stored.append(
+                _StoredPrediction(row.version, row.height, tuple(row.authors.split()), prediction)
+            )
             points += len(prediction.values)
     if not stored:
         raise LedgerError(Code.NO_PREDICTION, predictor + fault)
@@ -202,7 +288,7 @@ def _newest(view: View, predictor: TwinId, limit: int) -> tuple[list[_Stored], i
 
 
 def _compared(
-    view: View, forecasts: list[_Stored], converter: _Converter
+    view: View, forecasts: list[_StoredPrediction], converter: _Converter
 ) -> dict[int, list[ComparedPoint]]:
     """Returns each forecast's points beside their outcomes, by its version."""
     target = forecasts[0].prediction.target
@@ -210,15 +296,17 @@ def _compared(
     readings = [*map(converter.reading, numbers.within(_period(forecasts), SAMPLES_MAX))]
     compared: dict[int, list[ComparedPoint]] = {}
     newest = numbers.latest(ALWAYS, forecasts[0].height)
-    for each in forecasts:  # an older one knew no later reading, so one pass over the series does
-        if newest is not None and newest.height > each.height:
-            newest = numbers.latest(Period.of(None, newest.time_us + 1), each.height)
+    for (
+        forecast
+    ) in forecasts:  # an older one knew no later reading, so one pass over the series does
+        if newest is not None and newest.height > forecast.height:
+            newest = numbers.latest(Period.of(None, newest.time_us + 1), forecast.height)
         known = None if newest is None else converter.reading(newest)
-        compared[each.version] = [*scoring.compare(each.prediction, known, readings)]
+        compared[forecast.version] = [*scoring.compare(forecast.prediction, known, readings)]
     return compared
 
 
-def _anomalies(view: View, stored: list[_Stored], *, readable: bool) -> AnomalyScore:
+def _anomalies(view: View, stored: list[_StoredPrediction], *, readable: bool) -> AnomalyScore:
     target = stored[0].prediction.target
     events, latest = [], None
     if readable:
@@ -226,16 +314,19 @@ def _anomalies(view: View, stored: list[_Stored], *, readable: bool) -> AnomalyS
             _period(stored), EVENTS_MAX
         )
         latest = Outcomes(view, target.twin_id, target.series).latest(ALWAYS)
-    predictions = [(each.height, each.prediction) for each in stored]
+    predictions = [(entry.height, entry.prediction) for entry in stored]
     until_us = -1 if latest is None else latest.time_us
     return scoring.score_anomalies(predictions, events, target.window_us, until_us)
 
 
-def _period(stored: list[_Stored]) -> Period:
+def _period(stored: list[_StoredPrediction]) -> Period:
     """Returns the times of the samples that can be outcomes."""
     target = stored[0].prediction.target
-    times = [each.prediction.times_us for each in stored]
-    first_us, last_us = min(each[0] for each in times), max(each[-1] for each in times)
+    times = [entry.prediction.times_us for entry in stored]
+    first_us, last_us = (
+        min(times_us[0] for times_us in times),
+        max(times_us[-1] for times_us in times),
+    )
     lead_us = target.window_us if target.kind is PredictionKind.FORECAST else 0
     return Period.of(first_us - lead_us, last_us + target.window_us + 1)
 
@@ -248,9 +339,9 @@ class _InputChecker:
         self._inputs_left = INPUTS_MAX
         self._samples_left = SAMPLES_MAX
 
-    def check(self, stored: _Stored) -> InputCheck:
+    def check(self, stored: _StoredPrediction) -> InputCheck:
         """Returns the worst result among a prediction's inputs."""
-        results = {self._check(each, stored.height) for each in stored.prediction.inputs}
+        results = {self._check(named, stored.height) for named in stored.prediction.inputs}
         if InputCheck.DIFFERS in results:
             return InputCheck.DIFFERS
         return InputCheck.MATCHES if results == {InputCheck.MATCHES} else InputCheck.UNCHECKED
@@ -274,13 +365,15 @@ class _InputChecker:
         rows = [*self._view.rows(query.limit(self._samples_left))]
         if log := source.log:
             private = log.first(period, self._samples_left - len(rows))
-            rows += [(each.time_us, each.number, each.height) for each in private]
+            rows += [(sample.time_us, sample.number, sample.height) for sample in private]
             rows.sort(key=itemgetter(0))
             self._inputs_left -= _PRIVATE_INPUT_COST
         self._samples_left -= len(rows)
         if not self._samples_left:
             return InputCheck.UNCHECKED
-        had = [(us, number) for us, number, at in rows if number is not None and at <= named.height]
-        if (len(had), form.digest_of(had)) == (named.count, named.sha256):
+        known_then = [
+            (us, number) for us, number, at in rows if number is not None and at <= named.height
+        ]
+        if (len(known_then), form.digest_of(known_then)) == (named.count, named.sha256):
             return InputCheck.MATCHES
         return InputCheck.DIFFERS if self._view.history_from <= 1 else InputCheck.UNCHECKED

@@ -149,9 +149,12 @@ async def prove_approval[Answer](
     answer, record = await prove_record(mirror, identity, approval_key(number), question)
     ids = approvals.transaction_ids(approvals.record_of(record.proven))
     with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED, Code.TRANSACTION_NOT_FOUND):
-        parts = [record, *[await prove_transaction(mirror, identity, each) for each in ids]]
-        if len(raw := approvals.encode_approval([each.raw for each in parts])) <= MAX_BYTES:
-            proven = [each.proven for each in parts]
+        parts = [
+            record,
+            *[await prove_transaction(mirror, identity, transaction_id) for transaction_id in ids],
+        ]
+        if len(raw := approvals.encode_approval([part.raw for part in parts])) <= MAX_BYTES:
+            proven = [part.proven for part in parts]
             return answer, Proof(raw, await asyncio.to_thread(approvals.check_approval, proven))
     return answer, record
 
@@ -207,7 +210,11 @@ def series_attempt(
     record = find_private_series(view.state, twin_id, series)
     bindings, header = record.bindings if record else (), comparing.header_at(view, height)
     if len(hidden) == len(bindings) and not has_public:
-        code = Code.SERIES_ERASED if all(it.erased for it in bindings) else Code.SERIES_IS_PRIVATE
+        code = (
+            Code.SERIES_ERASED
+            if all(binding.erased for binding in bindings)
+            else Code.SERIES_IS_PRIVATE
+        )
         raise LedgerError(code, f"{series} of {twin_id}")
 
     def check(claim: SeriesClaim) -> None:
@@ -316,7 +323,7 @@ def _sample(
     state = [_leaf(view, proof_rights(view), twin_id, key, view.height, leaf)]
     signed = _if_permitted(view, twin_id, version)
     if with_author:
-        return [replace(each, is_preferred=True) for each in signed] + state
+        return [replace(attempt, is_preferred=True) for attempt in signed] + state
     return state + signed
 
 
@@ -443,7 +450,7 @@ def _readable_parts(view: View, claim: TwinClaim) -> Attempt | None:
 
     def check(parts: PartsClaim) -> None:
         comparing.require_header(parts.block, header)
-        proven = {each.leaf.key for twin in parts.twins for each in twin.leaves}
+        proven = {shown_leaf.leaf.key for twin in parts.twins for shown_leaf in twin.leaves}
         comparing.require_equal((len(parts.twins), proven), (1, readable), f"parts of {claim.id}")
 
     wanted = {claim.id: [key.decode() for key in readable]}

@@ -3,14 +3,15 @@
 A query is a plain function of a `View`; `Mirror.ask` runs it in a thread. A value that is hidden
 from the reader counts as absent everywhere: in filters, orders, cursors, counts, menus and charts.
 
-Read in this order:
+Start with `view` and `mirror`, and then read one query, such as `twins`.
 
-* the frame: `view` with `hidden_parameters`, `mirror` with `concurrency_limiter`, `answers` and
-  `paging`;
-* `models` and `filtering`: which twins a query is about; `warnings` with `operand_checks`;
-* the queries: `twins` with `details` and `path_values`, `history`, `custody`, `facets`,
-  `chain`, `consortium`, `overview`, and `rules`;
-* `series`, the queries about values over time; `holding` cuts their period by who had a twin;
-* `contents`, the one query that also needs the node: private values and files;
-* `sql`, from which the queries about twins are built; `sql.private` adds private samples.
+* Shared by all queries: `answers`, `paging`, `concurrency_limiter` and `hidden_parameters`.
+* Which twins a query is about: `filtering`, `models`, `short_names`, and `warnings` with
+  `operand_checks`.
+* About twins: `twins` with `details` and `path_values`, `history` with `incoming`, `custody` and
+  `facets`. `contents` also needs the node, for private values and files.
+* About the ledger: `chain`, `consortium`, `overview` and `rules`.
+* About values over time: `series`. `holding` cuts a period by who had a twin, and `fetched_samples`
+  joins samples from the lake with stored ones.
+* `sql` has the parts from which the queries are built; `sql.private` adds private samples.
 """

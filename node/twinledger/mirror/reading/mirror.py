@@ -30,6 +30,8 @@ _RATE_SHARE: Final = 0.1
 """The part of the mirror's rate limit at the node that proofs and content get together;
 transactions get as much. Each takes up to four calls, so following always keeps a fifth."""
 
+_logger = logging.getLogger(__name__)
+
 
 def node_calls_per_second(view: View) -> float:
     """Returns how many reads, or transactions, all principals together may ask of the node."""
@@ -37,7 +39,7 @@ def node_calls_per_second(view: View) -> float:
 
 
 def for_principal(error: LedgerError) -> LedgerError:
-    """Returns the node's error so that no principal takes a refusal of the mirror for its own."""
+    """Rewords the node's refusal of the mirror, so that no caller takes it for its own."""
     if CATALOGUE[error.code].status not in (entry.UNKNOWN_CALLER, entry.DENIED):
         return error
     detail = f"the node refuses the mirror, not you: {error.summary}"
@@ -46,14 +48,11 @@ def for_principal(error: LedgerError) -> LedgerError:
 
 @contextmanager
 def as_mirror() -> Iterator[None]:
-    """Surrounds a call to the node, and raises its error as `for_visitor` returns it."""
+    """Surrounds a call to the node, and raises its error as `for_principal` returns it."""
     try:
         yield
     except LedgerError as error:
         raise for_principal(error) from None
-
-
-_logger = logging.getLogger(__name__)
 
 
 class Mirror:
@@ -64,14 +63,14 @@ class Mirror:
         follower: Its connection to the node.
         member: The member that runs it.
         now_us: Returns this machine's time, by which logins and tokens expire.
-        ledger_us: Returns the ledger's time, by which all else does.
+        ledger_us: Returns the ledger's time, by which everything else expires.
         alarm_sequences: They change whenever an alarm does, also without a block.
-        submissions: The turns at passing a transaction to the node, and waiting for its outcome.
-        large_writes: The turns at a plain write with much JSON.
-        jobs: The turns at long work on the archive, which `past.jobs` runs.
-        exports: The turns at sending a whole list as a file.
-        downloads: The turns at passing a file on from the node.
-        streams: The turns at keeping a live stream open.
+        submissions: Limits the transactions that are on their way to the node.
+        large_writes: Limits the plain writes with much JSON.
+        jobs: Limits long work on the archive, which `past.jobs` runs.
+        exports: Limits the whole lists that are being sent as files.
+        downloads: Limits the files that are being passed on from the node.
+        streams: Limits the open live streams.
     """
 
     def __init__(
@@ -87,16 +86,16 @@ class Mirror:
         self._closed = False
         self._stalled_height: int | None = None
         self.member = member_of(follower.identity)
-        turns = partial(ConcurrencyLimiter, own_member=self.member)
-        self._threads = turns("questions", THREADS, THREADS - 1)
+        limiter = partial(ConcurrencyLimiter, own_member=self.member)
+        self._threads = limiter("questions", THREADS, THREADS - 1)
         # The node runs one read of an identity at a time, so following waits behind each proof.
-        self._node_reads = turns("proofs", 2, 1)
-        self.submissions = turns("transactions", 64, 32)
-        self.large_writes = turns("large writes", 4, 2)
-        self.jobs = turns("proofs of the past", 2, 1, waiting_s=60)
-        self.exports = turns("exports", 8, 4)
-        self.downloads = turns("downloads", 4, 2)
-        self.streams = turns("live streams", 128, 32, waiting_s=0)
+        self._node_reads = limiter("proofs", 2, 1)
+        self.submissions = limiter("transactions", 64, 32)
+        self.large_writes = limiter("large writes", 4, 2)
+        self.jobs = limiter("proofs of the past", 2, 1, waiting_s=60)
+        self.exports = limiter("exports", 8, 4)
+        self.downloads = limiter("downloads", 4, 2)
+        self.streams = limiter("live streams", 128, 32, waiting_s=0)
 
     async def ask[**Arguments, Answer](
         self,

@@ -15,7 +15,7 @@ from twinledger.core.ledger.names import TwinId, is_rule_version
 from twinledger.core.twins.rules.deciding import CAUSES
 from twinledger.core.twins.rules.evaluating import MISSING
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.corrected_samples import as_recorded
+from twinledger.mirror.database.sample_tables import as_recorded
 from twinledger.mirror.database.values import sample_of
 from twinledger.mirror.episodes.pieces import State
 from twinledger.mirror.episodes.scanner import Unreadable

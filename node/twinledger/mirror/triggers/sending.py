@@ -1,4 +1,4 @@
-"""The loop that has the finder work in a thread, and sends one batch of triggers at a time."""
+"""Triggers the rules that are due: a thread finds them, and one batch is sent at a time."""
 
 import asyncio
 import logging
@@ -23,7 +23,7 @@ from twinledger.system.files import platform
 from twinledger.system.rpc import end_if_cancelled
 
 _REST_FACTOR: Final = 2
-"""After each step it rests so many times as long, so it takes at most a third of a processor."""
+"""A rest lasts this many times as long as its step, so triggers take a third of a core at most."""
 _POLL_S: Final = 0.2
 _IDLE_POLL_S: Final = 1.0
 _RETRY_S: Final = 3.0
@@ -98,7 +98,7 @@ class Triggers:
         return max(_REST_FACTOR * spent_s, _POLL_S if finder.is_needed else _IDLE_POLL_S)
 
     async def _rest(self, seconds: float) -> None:
-        """Rests so long, and then until a block or a timer gives the finder something to do."""
+        """Rests for some seconds, and then until a block or a timer gives the finder work."""
         await asyncio.sleep(seconds)
         finder = self._finder
         while not (finder.has_work or finder.schedule.has_ready or self._error):
@@ -121,7 +121,7 @@ class Triggers:
         rejection = None
         try:
             receipt = await sender_of(ledger).commit(
-                [trigger_rule(each.outlook.rule, each.twin_id) for each in batch]
+                [trigger_rule(entry.outlook.rule, entry.twin_id) for entry in batch]
             )
         except Rejected as error:
             receipt, rejection = error.receipt, error
@@ -176,4 +176,6 @@ class Triggers:
 
 def _problem(error: LedgerError, rule: str = "", twin_id: str = "", others: int = 0) -> str:
     subject = f"{rule} for {twin_id}" if rule else "rules"
-    return f"Cannot trigger {subject}{f' and {others:,} more' if others else ''}: {error.summary}"
+    if others:
+        subject += f" and {others:,} more"
+    return f"Cannot trigger {subject}: {error.summary}"

@@ -1,7 +1,7 @@
 """Reads the address and the parameters of a request, and asks the query that they mean.
 
 The API has some sixty addresses that differ only in their beginning and their end. So one route
-takes them all, and `_question` is their table.
+takes them all, and `_query` is their table.
 """
 
 import json
@@ -56,7 +56,7 @@ class _Parameters:
     def encoded(self, name: str) -> list[str]:
         """Returns the texts of a parameter in base64url, which is repeated or has commas."""
         self._known.append(name)
-        return [decoded(each) for text in self._given.getlist(name) for each in text.split(",")]
+        return [decoded(part) for text in self._given.getlist(name) for part in text.split(",")]
 
     def chooses(self, name: str, option: str, default: str) -> bool:
         """Returns whether a parameter has the one of its two values that is not its default."""
@@ -77,10 +77,10 @@ class _Parameters:
 
     def assets(self) -> list[Json]:
         assets = []
-        for each in map(json_form.parse, self.encoded("assetIds")):
-            assets += each if isinstance(each, list) else [each]
-        for each in assets:
-            match each:
+        for parsed in map(json_form.parse, self.encoded("assetIds")):
+            assets += parsed if isinstance(parsed, list) else [parsed]
+        for asset in assets:
+            match asset:
                 case {"name": str(), "value": str()}:
                     continue
             raise LedgerError(Code.BAD_REQUEST, "each of assetIds has a name and a value")
@@ -125,38 +125,38 @@ async def get_aas(request: Request, address: str) -> Response:
 def _note_twins(request: Request, steps: list[str]) -> None:
     """Gives the log of access the twins that a request names in base64url."""
     lists = map(request.query_params.getlist, ("aasIds", "submodelIds", "assetIds"))
-    texts = [*steps, *(each for given in lists for text in given for each in text.split(","))]
+    texts = [*steps, *(part for given in lists for text in given for part in text.split(","))]
     twins = access_log.listed_twins(twin for text in texts for twin in twins_in(text))
     access_log.note(request.scope, twins=twins)
 
 
-def _query(steps: list[str], content: Content, given: _Parameters) -> _Query:
+def _query(steps: list[str], content: Content, parameters: _Parameters) -> _Query:
     match steps, content:
         case ["shells", *rest], _:
-            return _of_shells(rest, content, given)
+            return _of_shells(rest, content, parameters)
         case ["submodels"], _:
             listing = (
-                given.form(content),
-                given.window(),
-                given.text("idShort"),
-                given.semantic_id(),
+                parameters.form(content),
+                parameters.window(),
+                parameters.text("idShort"),
+                parameters.semantic_id(),
             )
             return lambda view: repository.submodel_page(view, *listing)
         case ["submodels", submodel, *rest], _:
-            return _of_submodel(Address(decoded(submodel)), rest, content, given)
+            return _of_submodel(Address(decoded(submodel)), rest, content, parameters)
         case ["serialization"], Content.NORMAL:
-            ids = given.encoded("aasIds"), given.encoded("submodelIds")
-            with_concepts = not given.chooses("includeConceptDescriptions", "false", "true")
+            ids = parameters.encoded("aasIds"), parameters.encoded("submodelIds")
+            with_concepts = not parameters.chooses("includeConceptDescriptions", "false", "true")
             return lambda view: repository.environment(view, *ids, with_concepts)
         case ["description"], Content.NORMAL:
             return lambda _view: {"profiles": PROFILES}
     raise LedgerError(Code.URL_NOT_FOUND, _NO_ADDRESS)
 
 
-def _of_shells(steps: list[str], content: Content, given: _Parameters) -> _Query:
+def _of_shells(steps: list[str], content: Content, parameters: _Parameters) -> _Query:
     match steps, content:
         case [], Content.NORMAL | Content.REFERENCE:
-            search = given.window(), given.text("idShort"), given.assets()
+            search = parameters.window(), parameters.text("idShort"), parameters.assets()
             return lambda view: repository.shell_page(view, content, *search)
         case [shell], Content.NORMAL | Content.REFERENCE:
             return partial(repository.shell, shell_id=decoded(shell), content=content)
@@ -165,24 +165,26 @@ def _of_shells(steps: list[str], content: Content, given: _Parameters) -> _Query
         case [_, "asset-information", "thumbnail"], Content.NORMAL:
             raise LedgerError(Code.URL_NOT_FOUND, "no shell has a thumbnail")
         case [shell, "submodel-refs"], Content.NORMAL:
-            window = given.window()
+            window = parameters.window()
             return partial(repository.submodel_references, shell_id=decoded(shell), window=window)
         case [shell, "submodels", submodel, *rest], _:
-            return _of_submodel(Address(decoded(submodel), decoded(shell)), rest, content, given)
+            return _of_submodel(
+                Address(decoded(submodel), decoded(shell)), rest, content, parameters
+            )
     raise LedgerError(Code.URL_NOT_FOUND, _NO_ADDRESS)
 
 
 def _of_submodel(
-    address: Address, steps: list[str], content: Content, given: _Parameters
+    address: Address, steps: list[str], content: Content, parameters: _Parameters
 ) -> _Query:
     match steps:
         case []:
-            return partial(repository.submodel, address=address, form=given.form(content))
+            return partial(repository.submodel, address=address, form=parameters.form(content))
         case ["submodel-elements"]:
-            form, window = given.form(content), given.window()
+            form, window = parameters.form(content), parameters.window()
             return partial(repository.element_page, address=address, form=form, window=window)
         case ["submodel-elements", path]:
-            form = given.form(content)
+            form = parameters.form(content)
             return partial(repository.submodel, address=address, form=form, path=path)
         case ["submodel-elements", path, "attachment"] if content is Content.NORMAL:
             return partial(repository.file_at, address=address, path=path)

@@ -1,10 +1,13 @@
-"""REST under /api/v1: thin routes over `reading`, in the project's JSON dialect (docs/rest.md).
+"""REST under /api/v1: thin routes over `reading`, in the project's form of JSON (docs/rest.md).
 
-Include `routes.router` in an application made by `web`, which admits principals and reports errors.
+Start with `routes`, which joins all routes and makes their OpenAPI description. Its `router` goes
+into an application made by `web`, which admits principals and reports errors.
 
-Read in this order: `dependencies` (who asks, and the shared parameters), `responses` (JSON, pages,
-proofs), then the routes: `twins`, `contents`, `series`, `chain`, `consortium`, `graphs`, `rules`,
-`predictions`, `submitting` with `write_warnings`, the folder `writing`, and `events`. `exporting`
-with `tables` writes CSV and Parquet. `description` with `schemas` makes the OpenAPI description,
-`page` shows it to people, and `routes` joins everything.
+* Shared by the routes: `dependencies` (who asks, and common parameters), `responses` (JSON, pages,
+  proofs), and `exporting` with `tables` (CSV and Parquet).
+* Routes that read: `twins`, `contents`, `series`, `chain`, `consortium`, `graphs`, `rules`,
+  `predictions` and `events`.
+* Routes that write: `submitting` with `write_warnings` (the caller has signed), and the folder
+  `writing` (the mirror signs).
+* The description: `schemas` derives its types, and `page` shows it to people.
 """

@@ -37,9 +37,9 @@ from twinledger.mirror.reading.series import (
     unranked,
 )
 from twinledger.mirror.reading.series.corrections import CorrectedSample
-from twinledger.mirror.reading.series.known import require_known
 from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.reading.series.recorded_hours import RecordedSample
+from twinledger.mirror.reading.series.samples import require_known
 from twinledger.mirror.reading.series.totals import SeriesTotals
 from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.sql.periods import Period

@@ -1,4 +1,4 @@
-"""The one entrance to the mirror's keys.
+"""Signs and submits actions. It is the only way to the mirror's keys.
 
 An action is planned with the actor's own client, so it has all the SDK's checks and warnings. For
 each request that client gets a sender of its own, which checks, logs and stores what it signs.
@@ -49,8 +49,8 @@ from twinledger.system.warning import redirected, warn
 
 FOLLOWING_S: Final = 5.0
 """How long `followed` waits for the mirror to store a receipt's block."""
-_TIDYING_S: Final = 5.0
-_UNCOMPARED: Final = Finding(
+_TIDY_INTERVAL_S: Final = 5.0
+_BODIES_NOT_COMPARED: Final = Finding(
     "NOT_CHECKED",
     "This is the receipt of the first request with this Idempotency-Key, and nothing was written"
     " now. Its private values are erased, so the two bodies could not be compared.",
@@ -91,7 +91,7 @@ class Result:
     is_repetition: bool = False
 
 
-class _Unsigned(Sender):
+class _PlanningSender(Sender):
     """The sender of a client that only plans and simulates."""
 
     def __init__(self, ledger: Ledger) -> None:
@@ -111,7 +111,7 @@ class _ActorSender(Sender):
         confirmed: Draft | None = None,
         journal: Journal | None = None,
     ) -> None:
-        """`journal` gets each such transaction."""
+        """`journal` stores that transaction before it is sent."""
         super().__init__(session_of(ledger), like=sender_of(ledger))
         self._actor, self._journal, self._confirmed = actor, journal, confirmed
         self._ledger = ledger
@@ -134,7 +134,7 @@ class _ActorSender(Sender):
         self, operations: Sequence[Operation], timeout_seconds: float | None = None
     ) -> TransactionReceipt:
         # A repetition must not take the binding that samples need for those samples.
-        if self._journal and all(each.HasField("bind_series") for each in operations):
+        if self._journal and all(operation.HasField("bind_series") for operation in operations):
             sender = _ActorSender(self._ledger, self._actor, self._confirmed)
             return await sender.commit(operations, timeout_seconds)
         return await super().commit(operations, timeout_seconds)
@@ -234,7 +234,9 @@ class Signer:
                     if isinstance(stored, Unchanged):
                         raise NothingToChange(stored.version, is_repetition=True)
                     if receipt := await outcome_of(stored, actor.identity, ledger, self._mirror):
-                        warnings = (_UNCOMPARED,) if stored.is_erased and once.request else ()
+                        warnings = (
+                            (_BODIES_NOT_COMPARED,) if stored.is_erased and once.request else ()
+                        )
                         return Result(receipt, warnings, is_repetition=True)
                     await self._store.remove(name)
                 return await self._act_once(actor, action, ledger, once, draft)
@@ -247,7 +249,7 @@ class Signer:
             # Its warnings are in the plan already, and would otherwise go to the mirror's log.
             with redirected(lambda _warning: None):
                 yield with_sender(
-                    ledger, _ActorSender(ledger, actor) if signs else _Unsigned(ledger)
+                    ledger, _ActorSender(ledger, actor) if signs else _PlanningSender(ledger)
                 )
 
     async def followed(self, receipt: TransactionReceipt) -> bool:
@@ -260,7 +262,7 @@ class Signer:
         if self.is_trial:
             _logger.warning("it signs as any identity of the devnet, admins too")
         while True:
-            await asyncio.sleep(_TIDYING_S)
+            await asyncio.sleep(_TIDY_INTERVAL_S)
             await self._clients.close_idle()
             try:
                 await self._store.forget_old()
@@ -277,7 +279,7 @@ class Signer:
             with suppress(LedgerError):  # their turn comes again
                 erased = await mirror.ask(
                     mirror.follower.identity,
-                    lambda view: [it for it in stored if is_erased(view, it[1])],
+                    lambda view: [request for request in stored if is_erased(view, request[1])],
                 )
         await self._store.destroy_fingerprints(erased)
 

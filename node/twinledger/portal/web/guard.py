@@ -75,7 +75,9 @@ class Guard:
             self._public_url.adopt(scope)
         if origins.is_allowed_call(scope, self._allowed_origins):
             # A session belongs to the explorer, but browsers send its cookie from other ports too.
-            scope["headers"] = [each for each in scope["headers"] if each[0] != b"cookie"]
+            scope["headers"] = [
+                (name, value) for name, value in scope["headers"] if name != b"cookie"
+            ]
             await self._answer_with_cors(scope, receive, send)
         else:
             await self._answer(scope, receive, send)
@@ -100,7 +102,8 @@ class Guard:
             origins.require_same_origin(request)
         if (scope.get("method"), scope["path"]) in entrance.OPEN_REQUESTS:
             form = Request(scope, _bounded_body(request, receive, *STRANGERS_BODY))
-            await (await self._entrance.answer(form))(scope, receive, answer.send)
+            response = await self._entrance.answer(form)
+            await response(scope, receive, answer.send)
             return
         try:
             principal = await self._admission.identify(request)
@@ -147,16 +150,19 @@ class Guard:
             return
         account, signs = principal.account, principal.may_sign and self._signer is not None
         is_write = signs and origins.is_for_api(scope) and scope["method"] not in ("GET", "HEAD")
-        bucket, most = self._requests, OPEN_OF_AN_ACCOUNT_MAX
         if is_write:
-            bucket, most = self._writes, OPEN_WRITES_OF_AN_ACCOUNT_MAX
+            bucket, open_max = self._writes, OPEN_WRITES_OF_AN_ACCOUNT_MAX
+            _, interval_s = WRITES_OF_AN_ACCOUNT
+            counted, held_open = "writes", "writes"
+        else:
+            bucket, open_max = self._requests, OPEN_OF_AN_ACCOUNT_MAX
+            _, interval_s = REQUESTS_OF_AN_ACCOUNT
+            counted, held_open = "requests", "pages, streams and requests"
         if wait_s := bucket.wait_s(account):
-            _, interval_s = WRITES_OF_AN_ACCOUNT if is_write else REQUESTS_OF_AN_ACCOUNT
-            detail = f"more than {1 / interval_s:g} {'writes' if is_write else 'requests'} a second"
+            detail = f"more than {1 / interval_s:g} {counted} a second"
             raise LedgerError(Code.LOGIN_OVER_LIMIT, detail, int(wait_s * 1e6))
-        if self._open[account, is_write] >= most:
-            detail = f"it has {most} {'writes' if is_write else 'pages, streams and requests'} open"
-            raise LedgerError(Code.LOGIN_OVER_LIMIT, detail)
+        if self._open[account, is_write] >= open_max:
+            raise LedgerError(Code.LOGIN_OVER_LIMIT, f"it has {open_max} {held_open} open")
         bucket.take(account)
         self._open[account, is_write] += 1
         try:

@@ -39,10 +39,12 @@ class Port:
             LedgerError: ADDRESS_IN_USE, CONFIG_INVALID, TLS_UNUSABLE, KEY_EXPOSED,
                 IDENTITY_SHARED, or MIRROR_EXPOSED if it is for others, who have no login.
         """
-        known = logins.read(settings.logins) if settings.demands_login and settings.logins else {}
+        accounts = (
+            logins.read(settings.logins) if settings.demands_login and settings.logins else {}
+        )
         if settings.sso:
-            check_at_start(settings.sso, known.values())
-        if settings.demands_login and not (known or settings.sso or settings.is_local):
+            check_at_start(settings.sso, accounts.values())
+        if settings.demands_login and not (accounts or settings.sso or settings.is_local):
             detail = "it has no login yet, which --sign and --public-url demand on 127.0.0.1 too"
             raise LedgerError(Code.MIRROR_EXPOSED, detail)
         self.tls = None
@@ -107,7 +109,7 @@ class _Server(uvicorn.Server):
 
 def _configuration(app: ASGIApp, port: Port) -> uvicorn.Config:
     configuration = uvicorn.Config(
-        _Timed(app, port.listener),
+        _SendTimeouts(app, port.listener),
         http="h11",  # the other parser has no limit on the size of a header
         h11_max_incomplete_event_size=_HEADER_BYTES_MAX,
         ws_max_size=_MESSAGE_BYTES_MAX,
@@ -127,7 +129,7 @@ def _configuration(app: ASGIApp, port: Port) -> uvicorn.Config:
     return configuration
 
 
-class _Timed:
+class _SendTimeouts:
     """Tells the listener which connections are in use, and ends those that do not read."""
 
     def __init__(self, app: ASGIApp, listener: Listener) -> None:

@@ -68,7 +68,9 @@ def checked_fields[Class: type](record: Class) -> Class:
 def signature_of(function: Callable[..., Any]) -> inspect.Signature:
     """Returns a signature with real types, also where text names a deferred module's class."""
     signature = inspect.signature(function)
-    has_text = any(isinstance(each.annotation, str) for each in signature.parameters.values())
+    has_text = any(
+        isinstance(parameter.annotation, str) for parameter in signature.parameters.values()
+    )
     return inspect.signature(function, eval_str=True) if has_text else signature
 
 

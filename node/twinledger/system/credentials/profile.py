@@ -55,7 +55,7 @@ class TrustedNode:
     @classmethod
     def of(cls, record: Node) -> "TrustedNode":
         """Returns the profile entry for a node's record on the ledger."""
-        certificates = tuple(each.der for each in record.certificates)
+        certificates = tuple(certificate.der for certificate in record.certificates)
         return cls(record.node_id, record.client_address, record.peer_address, certificates)
 
 
@@ -174,9 +174,9 @@ class Profile:
         """
         if height < self.height:
             return self
-        order = {each.node_id: position for position, each in enumerate(self.nodes)}
-        moved = tuple(sorted(nodes, key=lambda each: order.get(each.node_id, len(order))))
-        first = self.first_node if self.first_node in {each.node_id for each in moved} else ""
+        order = {node.node_id: position for position, node in enumerate(self.nodes)}
+        moved = tuple(sorted(nodes, key=lambda node: order.get(node.node_id, len(order))))
+        first = self.first_node if self.first_node in {node.node_id for node in moved} else ""
         return replace(self, nodes=moved, height=height, first_node=first)
 
     def with_certificates(
@@ -222,7 +222,7 @@ def _zone(content: Any) -> str:
 
 
 def _members(content: Any) -> tuple[str, ...]:
-    if not isinstance(content, list) or not all(isinstance(each, str) for each in content):
+    if not isinstance(content, list) or not all(isinstance(member, str) for member in content):
         raise ValueError('trust must be a list of members, such as ["maker"]')
     return tuple(content)
 
@@ -239,7 +239,7 @@ def _node(content: Any, location: str, insecure: bool) -> TrustedNode:
     certificates = content.get("certificates", [])
     if not isinstance(certificates, list) or (not certificates and not insecure):
         raise ValueError(f"{location}.certificates must be a list of at least one")
-    decoded = tuple(_der(each, f"{location}.certificates") for each in certificates)
+    decoded = tuple(_der(encoded, f"{location}.certificates") for encoded in certificates)
     node_id, client_address, peer_address = map(str, texts)
     return TrustedNode(node_id, client_address, peer_address, decoded)
 

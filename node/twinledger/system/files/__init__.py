@@ -1,14 +1,12 @@
-"""Writes whole files so that a crash or a power cut never leaves half of one.
+"""Files, and what differs between operating systems.
 
-All code that creates or replaces a small file goes through this package. It knows nothing about
-the content of a file.
+Start with ``durable``. All code that creates or replaces a small file goes through it, so that a
+crash or a power cut never leaves half of one. It raises OSError.
 
-Read in this order: ``durable`` (the writing and syncing; raises OSError), then ``user_files`` (the
-same for files that a user names; raises LedgerError), and ``paths`` (whether a file is there).
-``text`` undoes what editors and mail do to a file, and ``signed_files`` reads with it.
-``settings`` reads a TOML file into a model, and needs pydantic. ``html_verifier`` writes the one
-file whose content the package itself ships. ``extras`` tells how to install a library that a
-format, a key or a command needs. ``platform`` holds what differs between Linux, macOS and Windows,
-``windows`` its calls into that system, and ``shells`` the patterns and quotes of its shells.
-``access_lists`` reads and narrows Linux's access lists. ``termination`` tidies up after SIGTERM.
+* Files that a user names: ``user_files`` (the same, but raises LedgerError), ``text`` (undoes
+  what editors and mail do), ``signed_files``, ``settings`` (TOML; needs pydantic) and
+  ``html_verifier`` (a file that the package ships).
+* Stored data: ``paths`` (whether a file is there) and ``migration`` (from one format to the next).
+* The machine: ``platform`` with ``windows`` and ``access_lists`` (Linux), ``shells`` (patterns and
+  quotes), ``termination`` (tidies up after SIGTERM) and ``extras`` (names a missing library).
 """

@@ -21,7 +21,9 @@ def read(file: Path | int) -> dict[str, bytes]:
     """Returns a file's lists by the names of their attributes; none on other platforms."""
     if sys.platform == "linux" and hasattr(os, "listxattr"):
         try:
-            return {it: os.getxattr(file, it) for it in {ACCESS, DEFAULT} & {*os.listxattr(file)}}
+            return {
+                name: os.getxattr(file, name) for name in {ACCESS, DEFAULT} & {*os.listxattr(file)}
+            }
         except OSError as error:
             if error.errno not in (errno.ENOTSUP, errno.ENOENT):
                 raise

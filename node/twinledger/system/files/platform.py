@@ -200,7 +200,9 @@ def copy_permissions(source: Path, target: Path) -> None:
     groups or lists differ, no file is the most private, and it is closed to others.
     """
     earlier = sorted(source.iterdir(), key=_openness) if source.is_dir() else []
-    audiences = {(it.stat().st_gid, *access_lists.read(it).values()) for it in earlier}
+    audiences = {
+        (sibling.stat().st_gid, *access_lists.read(sibling).values()) for sibling in earlier
+    }
     default = access_lists.read(source).get(access_lists.DEFAULT)
     for file in target.iterdir() if target.is_dir() else ():
         if source / file.name in earlier:
@@ -249,7 +251,7 @@ def may_empty(folder: Path) -> bool:
     """Returns whether this user may delete the files of a folder."""
     status = folder.stat()
     if sys.platform != "win32" and status.st_mode & stat.S_ISVTX:
-        user, owners = os.geteuid(), {each.lstat().st_uid for each in folder.iterdir()}
+        user, owners = os.geteuid(), {file.lstat().st_uid for file in folder.iterdir()}
         if user not in (0, status.st_uid) and owners - {user}:
             return False
     return os.access(folder, os.W_OK)
@@ -320,7 +322,7 @@ if sys.platform == "win32":
         if not (is_file and (others := sorted(windows.strangers(descriptor, rights)))):
             return ""
         names, user = ", ".join(map(windows.account_name, others)), windows.user()
-        removed = " ".join(f"*{each}" for each in others)
+        removed = " ".join(f"*{account}" for account in others)
         command = f'icacls "{path}" /inheritance:r /grant:r *{user}:F /remove {removed}'
         remedy = f"copy it into your own folder or, if you own it, close it with `{command}`"
         return f"{path} is open to {names}; {remedy}"
@@ -488,7 +490,7 @@ def termination_signals() -> list[int]:
     """Returns SIGTERM, and the signal of a closed terminal where there is one."""
     import signal
 
-    return [each for each in signal.Signals if each.name in ("SIGTERM", "SIGHUP")]
+    return [number for number in signal.Signals if number.name in ("SIGTERM", "SIGHUP")]
 
 
 def signal_this_process(number: int) -> None:

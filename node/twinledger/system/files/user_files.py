@@ -88,8 +88,12 @@ def hidden_model_files(paths: Iterable[Path], is_model: Callable[[bytes], bool])
     A tool's folder can be huge, so only its upper levels and the starts of files are searched.
     """
     for top in paths:
-        files = (it for it in _upper_entries(top) if it.suffix.lower() in (".json", ".jsonld"))
-        hidden = (it for it in files if not is_model_file(str(it.relative_to(top))))
+        files = (
+            entry for entry in _upper_entries(top) if entry.suffix.lower() in (".json", ".jsonld")
+        )
+        hidden = (
+            candidate for candidate in files if not is_model_file(str(candidate.relative_to(top)))
+        )
         for file in islice(hidden, _SEARCHED_FILES_MAX):
             start = start_of(file)
             if b"dtmi:" in start and is_model(start):
@@ -101,7 +105,7 @@ def _upper_entries(top: Path) -> Iterator[Path]:
     folders, left = deque([top]), _SEARCHED_ENTRIES_MAX
     while folders and left:
         with suppress(OSError), os.scandir(folders.popleft()) as listing:
-            entries = sorted(islice(listing, left), key=lambda each: each.name)
+            entries = sorted(islice(listing, left), key=lambda listed: listed.name)
             left -= len(entries)
             for entry in entries:
                 if not entry.is_dir(follow_symlinks=False):

@@ -77,7 +77,7 @@ def _of_machine(node: NodeStatus) -> Iterator[Metric]:
         "twinledger_node_info", "Which node it is.", labels=["node", "member", "version"]
     )
     labels = (node.node_id, node.member, node.version)
-    info.add_metric([from_node(each, LABEL_LENGTH_MAX) for each in labels], 1)
+    info.add_metric([from_node(label, LABEL_LENGTH_MAX) for label in labels], 1)
     yield info
     yield gauge("node_uptime_seconds", "The time since it started.", _seconds(node.uptime_us))
     yield gauge("node_warnings", "The warnings in its status.", len(node.warnings))

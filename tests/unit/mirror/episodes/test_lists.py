@@ -15,8 +15,8 @@ from twinledger.core.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.core.twins.access_rules import Permission
 from twinledger.mirror.alarms import exposure, queries, sentences
 from twinledger.mirror.alarms.answers import AlarmFilter, without_private_values
-from twinledger.mirror.alarms.closing_times import NOT_YET
 from twinledger.mirror.alarms.coverage import UNDER_WAY, WAIT_S, waits_for
+from twinledger.mirror.alarms.queries import NOT_YET
 from twinledger.mirror.episodes.checking import forget_episodes
 from twinledger.mirror.episodes.sources import block_time_us
 from twinledger.mirror.episodes.stores import destroy_private

@@ -17,7 +17,7 @@ from twinledger.core.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.core.twins.series.range_totals import covering_keys
 from twinledger.mirror.database import moved_samples
 from twinledger.mirror.database.checking import check
-from twinledger.mirror.predictions.outcomes import Outcomes
+from twinledger.mirror.predictions.queries import Outcomes
 from twinledger.mirror.proofs import comparing, proving
 from twinledger.mirror.reading import facets, history, path_values, twins
 from twinledger.mirror.reading.filtering import filters

@@ -21,7 +21,7 @@ from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import Unconverted
 from twinledger.mirror.reading.filtering.filters import parse, parse_search
 from twinledger.mirror.reading.series import plots, ranking, samples, totals
-from twinledger.mirror.reading.series.known import require_known
+from twinledger.mirror.reading.series.samples import require_known
 from twinledger.mirror.reading.view import View
 from twinledger.v1.operation_pb2 import MigrateTwin
 

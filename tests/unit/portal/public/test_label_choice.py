@@ -18,11 +18,11 @@ from twinledger.core.consortium.files.genesis import Genesis, build
 from twinledger.core.ledger.limits import Limits
 from twinledger.core.ledger.transaction import Signer
 from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer.pages.acting.scan import twin_of_label
 from twinledger.portal.public import settings
 from twinledger.portal.public.content import Blank, public_content
 from twinledger.portal.public.label_choice import LabelChoice
 from twinledger.portal.public.settings import PartRelationship, Publication
-from twinledger.portal.web.label_address import twin_of_label
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 
 SETTINGS = products.settings_of(bytes(32))

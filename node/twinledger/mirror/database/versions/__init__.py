@@ -12,5 +12,5 @@ gets a row and enters a stored copy of the state tree.
 
 For reading: `lookups` (the rows), `summaries` (what each block changed), `recordings` (its
 samples), `passing` and `derivation` (passing versions), `states`, `pages` and `buckets` (trees).
-For the writer: `checkpoints`, `storing`, `compaction`. Then `checking`.
+For the writer: `checkpoints`, `storing`, `upkeep` (stores trees) and `compaction`. Then `checking`.
 """

@@ -6,7 +6,7 @@ the writes of each whose header comes out right. The mirror's one writer stores 
 is kept, so after a stop or a kill the gap is simply shorter.
 
 Read `coverage` first (which heights can be proven, and why others cannot), then `filling` (the
-mirror's side), `worker` (the child), `executing`, `scratch` (its state) and `configurations`.
+mirror's side), `worker` (the child), `executing` and `scratch` (its state).
 `mending` replays false versions for a repair. A running mirror leaves `execution` to its child.
 Such a child also executes blocks that are not stored yet, for `following.catching_up`.
 """

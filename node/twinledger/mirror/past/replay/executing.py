@@ -1,18 +1,25 @@
 """Executes stored blocks again, and compares each result with the block's header."""
 
 from collections import deque
-from collections.abc import Iterator, Mapping
-from contextlib import closing
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
-from itertools import chain, pairwise
+from itertools import chain, combinations, islice, pairwise
 from typing import Final
 
 from sqlalchemy import select
 
-from twinledger.consensus import Configuration
-from twinledger.core.consortium.configuration import load_configuration
+from twinledger.consensus import BadConfiguration, Configuration, Index, NodeId
+from twinledger.consensus.changes import leave_joint, next_configuration
+from twinledger.core.consortium.configuration import (
+    Step,
+    agreed_nodes,
+    load_configuration,
+    next_step,
+    successors,
+)
 from twinledger.core.consortium.files.genesis import Genesis
-from twinledger.core.consortium.members import CONSORTIUM_KEY, load_consortium
+from twinledger.core.consortium.members import CONSORTIUM_KEY, Consortium, load_consortium
 from twinledger.core.consortium.recovery.opening import configuration_of, load_recovery
 from twinledger.core.execution.prepare import Prepared, read_transaction
 from twinledger.core.execution.results import Block, Execution, Parent
@@ -27,7 +34,6 @@ from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database, streamed
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
-from twinledger.mirror.past.replay.configurations import next_configurations
 from twinledger.mirror.past.replay.scratch import ScratchState
 
 _READ_BLOCKS: Final = 200
@@ -36,6 +42,9 @@ _READ_HEADERS: Final = 10_000
 _CONSORTIA_KEPT: Final = 8
 _WARRANTS_GUESSED: Final = 10_000
 """A block may write the consortium without changing it, which no header shows."""
+
+_SUBSETS_MAX: Final = 1 << 14
+"""Enough for 14 nodes that join or are replaced at the same time."""
 
 
 @dataclass(slots=True)
@@ -187,3 +196,50 @@ def _mismatch() -> LedgerError:
     return LedgerError(
         Code.REPLAY_FAILED, "executing it gives another header than the certified one"
     )
+
+
+def next_configurations(
+    current: Configuration, consortia: Iterable[Consortium], warrants: Iterable[int]
+) -> Iterator[Configuration]:
+    """Yields the configurations that a correct leader may propose next, the likeliest first.
+
+    A node does not send a block's Raft configuration to its mirror. A block without transactions
+    that changes the state root had one. A leader derives it from the previous configuration, the
+    consortium, and which nodes have caught up. Only the last is unknown, so there are few
+    candidates, and the block's header tells which it was.
+
+    Args:
+        current: The configuration in force.
+        consortia: The latest consortia, newest first: a leader may not have executed the newest.
+        warrants: The heights at which the consortium changed, newest first.
+    """
+    if current.joint:
+        yield leave_joint(current)
+        return
+    changes = dict.fromkeys(
+        change for consortium in consortia for change in _possible_steps(current, consortium)
+    )
+    for warrant in warrants:
+        for change in changes:
+            with suppress(BadConfiguration):
+                yield next_configuration(current, change.voters, change.learners, Index(warrant))
+
+
+def _possible_steps(current: Configuration, consortium: Consortium) -> Iterator[Step]:
+    agreed, succeeding = agreed_nodes(consortium), successors(consortium)
+    uncertain = sorted({*current.learners, *succeeding})
+    others = set(current.voters).difference(uncertain)
+    # With nobody caught up, the voters stay as they are.
+    choices = [
+        set[NodeId](),
+        *(others.union(subset) for subset in islice(_subsets(uncertain), _SUBSETS_MAX)),
+    ]
+    return filter(
+        None, (next_step(agreed, current, caught_up, succeeding) for caught_up in choices)
+    )
+
+
+def _subsets(nodes: list[NodeId]) -> Iterator[tuple[NodeId, ...]]:
+    """Yields every subset, beginning with the smallest and the largest."""
+    for size in sorted(range(len(nodes) + 1), key=lambda size: min(size, len(nodes) - size)):
+        yield from combinations(nodes, size)

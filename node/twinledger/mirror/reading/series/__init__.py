@@ -1,6 +1,9 @@
 """Queries about values over time.
 
-Read in this order: `samples` (one twin's values), `totals` (the ledger's own sums), `ranking` (many
-twins) with `unranked`, and `plots` (what a picture needs). They share `units`, `arrivals` and
-`corrections`. `past_values` gives a whole twin at one version, and `live` new private samples.
+Start with `samples` (one twin's values and charts).
+
+* Other queries: `totals` (the ledger's own sums), `ranking` with `held_ranking` and `unranked`
+  (many twins), `plots` (what a picture needs), `past_values` (a whole twin at one version), `live`
+  (new private samples) and `recorded_hours` (what a correction must present).
+* They share `units`, `arrivals`, and `corrections` with `corrected_causes`.
 """

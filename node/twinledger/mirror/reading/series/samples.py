@@ -34,6 +34,7 @@ from twinledger.mirror.reading.answers import (
     Span,
     is_series,
 )
+from twinledger.mirror.reading.filtering import declarations
 from twinledger.mirror.reading.filtering.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
 from twinledger.mirror.reading.series import arrivals, corrections, units
@@ -120,12 +121,16 @@ def page(
     entries = [*_public_entries(paging, twin_id, key, period, limit + 1)]
     if log := Log.of(paging.view, twin_id, key):
         rows = log.first(period, limit + 1, paging.position)
-        entries += [_Entry(it.cursor, it.arrival, partial(_private_sample, log, it)) for it in rows]
+        entries += [
+            _Entry(row.cursor, row.arrival, partial(_private_sample, log, row)) for row in rows
+        ]
         entries.sort(key=attrgetter("position"))
     listed, last = split(entries, limit, attrgetter("position"))
     previous_us = (paging.position or [None])[0]
-    marks = arrivals.marks(paging.view, twin_id, key, [it.arrival for it in listed], previous_us)
-    samples = [each.sample(eras, mark) for each, mark in zip(listed, marks, strict=True)]
+    marks = arrivals.marks(
+        paging.view, twin_id, key, [entry.arrival for entry in listed], previous_us
+    )
+    samples = [entry.sample(eras, mark) for entry, mark in zip(listed, marks, strict=True)]
     result = replace(paging.page(samples, last), gaps=lacking)
     if after:
         return result
@@ -146,7 +151,7 @@ class _Entry(NamedTuple):
 def _losses(view: View, twin_id: str, path: str) -> list[int]:
     """Returns the erased and unshared bindings, so that a list fails if it loses a part."""
     series = bindings.find(view.at(view.newest_height), twin_id, keys_of(path)[-1])
-    return [each.begun for each in series.hidden if each.closed] if series else []
+    return [binding.begun for binding in series.hidden if binding.closed] if series else []
 
 
 def gaps_in(view: View, twin_id: str, key: str, period: Period) -> tuple[Gap, ...]:
@@ -291,7 +296,7 @@ def chart(
         warnings += (others_warning(twin_id, path, boolean=result.boolean),)
     if are_days and _is_cut_short(view, result, period):
         warnings += ("The period begins or ends inside a bucket, whose other values do not count.",)
-    if unlisted := result.corrections - sum(each.corrections for each in result.buckets):
+    if unlisted := result.corrections - sum(bucket.corrections for bucket in result.buckets):
         warnings += (f"{EMPTY_BUCKETS}, with {unlisted} of the corrections.",)
     return replace(result, warnings=(*warnings, *in_objects(view, twin, path)))
 
@@ -305,10 +310,10 @@ def _has_others(numbers: Numbers, twin_id: str, period: Period) -> bool:
 def _is_cut_short(view: View, chart: Chart, period: Period) -> bool:
     """Returns whether the first or the last bucket has values outside a period."""
     rests = (
-        *(Period.of(each.from_us, period.from_us) for each in chart.buckets[:1]),
-        *(Period.of(period.to_us, each.to_us) for each in chart.buckets[-1:]),
+        *(Period.of(bucket.from_us, period.from_us) for bucket in chart.buckets[:1]),
+        *(Period.of(period.to_us, bucket.to_us) for bucket in chart.buckets[-1:]),
     )
-    return any(span_in(view, chart.twin_id, chart.key, each) for each in rests)
+    return any(span_in(view, chart.twin_id, chart.key, rest) for rest in rests)
 
 
 def _filled(
@@ -341,8 +346,8 @@ def _filled(
         buckets, doubts = with_increases(numbers, twin_id, known, buckets, period, steps.around)
         warnings += tuple(counter_warnings({twin_id: doubts}, kind))
     if empty.corrections:
-        buckets = [_with_corrections(numbers, twin_id, each, period) for each in buckets]
-    converted = tuple(in_unit(each, change) for each in buckets)
+        buckets = [_with_corrections(numbers, twin_id, bucket, period) for bucket in buckets]
+    converted = tuple(in_unit(bucket, change) for bucket in buckets)
     return replace(
         empty, unit=wanted or own, buckets=converted, boolean=numbers.boolean, warnings=warnings
     )
@@ -357,15 +362,20 @@ def _with_corrections(numbers: Numbers, twin_id: str, bucket: Bucket, period: Pe
 def counter_warnings(doubts: Mapping[str, Doubts], kind: CounterKind | None) -> Iterator[str]:
     """Yields the warnings about the increases of some twins' counters."""
     for event, text in _EVENTS.items():
-        cases = {name: it for name, each in doubts.items() for it in each.events if it[0] is event}
+        cases = {
+            name: doubt
+            for name, case in doubts.items()
+            for doubt in case.events
+            if doubt[0] is event
+        }
         if count := sum(number for _, number, _ in cases.values()):
             times = "once" if count == 1 else f"{count:,} times"
             first = Timestamp(min(time_us for *_, time_us in cases.values())).isoformat()
             advice = "" if kind else f" {_STATE_KIND}"
             yield f"{text.format(times=times)} ({some_of(cases)}, first at {first}).{advice}"
-    if twin_ids := [twin_id for twin_id, each in doubts.items() if each.is_lone]:
+    if twin_ids := [twin_id for twin_id, doubt in doubts.items() if doubt.is_lone]:
         yield f"An increase needs two readings, so 0 is given for {some_of(twin_ids)}."
-    if twin_ids := [twin_id for twin_id, each in doubts.items() if each.overreaches]:
+    if twin_ids := [twin_id for twin_id, doubt in doubts.items() if doubt.overreaches]:
         yield (
             f"The readings of {some_of(twin_ids)} are far apart, so an increase includes what rose"
             " outside its bucket or period."
@@ -404,8 +414,8 @@ def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporter
     authors |= corrections.authors_in(view, twin_id, key, period)
     series = bindings.find(view, twin_id, key)
     private = fleet.reporters(view, [series], period).values() if series else ()
-    authors.update(*(each.authors for each in private))
-    is_complete = count <= REPORTS_EXAMINED and all(it.complete for it in private)
+    authors.update(*(part.authors for part in private))
+    is_complete = count <= REPORTS_EXAMINED and all(part.complete for part in private)
     return Reporters(tuple(sorted(authors)), is_complete)
 
 
@@ -445,7 +455,7 @@ def span_in(view: View, twin_id: str, key: str, period: Period) -> Span | None:
     time_us = rows.table.c.time_us
     times = rows.of(twin_id, time_us).where(period.includes(time_us)).limit(1)
     ends = (times.order_by(order).scalar_subquery() for order in (time_us, time_us.desc()))
-    known = [each for each in view.row(select(*ends)) if each is not None]
+    known = [end_us for end_us in view.row(select(*ends)) if end_us is not None]
     if (log := Log.of(view, twin_id, key)) and (sums := log.sums(period)):
         known += sums.earliest_us, sums.latest_us
     return Span(min(known), max(known)) if known else None
@@ -473,3 +483,17 @@ def _round_steps(span: Span | None, points: int, zone: tzinfo) -> Steps:
         if -(-between_us // length_us) < points:
             break
     return steps
+
+
+def require_known(view: View, twin_id: str, path: str) -> None:
+    """Raises SERIES_NOT_FOUND unless a twin has or had a value at a path, or its model has it.
+
+    A hidden value is answered like one that does not exist.
+    """
+    twin = view.twin(twin_id)
+    if readable_key(view, twin, path) is not None:
+        return
+    if not declarations.of_path(view, path, frozenset([twin.model])):
+        unknown = f"{twin_id} has no values of {path} that this identity may read"
+        detail = next(in_objects(view, twin, path), unknown)
+        raise LedgerError(Code.SERIES_NOT_FOUND, detail.removesuffix("."))

@@ -24,7 +24,7 @@ from twinledger.core.twins.series.range_totals import (
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, sparse_json
 from twinledger.mirror.reading.holding import ANYBODY, Holding
-from twinledger.mirror.reading.series import arrivals, corrections, known, samples, units
+from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.sql import bindings
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.old_samples import (
@@ -100,7 +100,7 @@ def of_series(
 def require_series(view: View, twin_id: str, series: str) -> None:
     """Raises ACCESS_DENIED or SERIES_NOT_FOUND unless the reader can be given a series' totals."""
     _require_readable(view, twin_id, series)
-    known.require_known(view, twin_id, SERIES_PREFIX + series)
+    samples.require_known(view, twin_id, SERIES_PREFIX + series)
 
 
 def _require_readable(view: View, twin_id: str, series: str) -> None:

@@ -14,7 +14,7 @@ from sqlalchemy import FromClause, Table, and_, func, literal, null, select, uni
 
 from twinledger.core.ledger.canonical import INT_MAX
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.corrected_samples import same_sample, with_earlier_values
+from twinledger.mirror.database.sample_tables import same_sample, with_earlier_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.old_samples import (
     Need,

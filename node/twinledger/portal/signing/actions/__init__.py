@@ -74,7 +74,7 @@ def ask_approval(
 
 def has_segment(operations: Sequence[Operation]) -> bool:
     """Returns whether operations stand for private samples, which no node can try out."""
-    return any(each.HasField("commit_segment") for each in operations)
+    return any(operation.HasField("commit_segment") for operation in operations)
 
 
 def present(receipt: TransactionReceipt | None) -> TransactionReceipt:

@@ -1,10 +1,13 @@
 """The page to which a label leads: it opens the hand-over that waits, or else the twin."""
 
+import re
 from typing import Final
+from urllib.parse import unquote, urlsplit
 
+from twinledger.core.ledger import names
 from twinledger.core.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.core.ledger.escapes import escape_twin_id
-from twinledger.core.ledger.names import member_of
+from twinledger.core.ledger.names import TwinId, member_of
 from twinledger.core.proofs.wording.phrases import capital
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.reading.view import View
@@ -12,10 +15,12 @@ from twinledger.portal.explorer import elements, frame
 from twinledger.portal.explorer.acting import forms
 from twinledger.portal.explorer.pages.acting import offers
 from twinledger.portal.explorer.visit import Region, Visit
-from twinledger.portal.web.label_address import twin_of_label
 
 PATH: Final = "/scan"
 _EXAMINED_MAX: Final = 20
+
+_ADDRESS_LENGTH_MAX: Final = 1_000
+_LABEL_PATH: Final = re.compile(r"/p/([^/]+)/[A-Za-z2-7]{16}(?:\.json|\.proof)?/?\Z")
 
 
 def _twin_id(text: str) -> str:
@@ -30,9 +35,9 @@ def _twin_id(text: str) -> str:
 
 def target(view: View, twin_id: str) -> str:
     """Returns the address to go to; nothing for a hidden twin and a missing one alike."""
-    for each in queries.page(view, waiting=True, twin_id=twin_id, limit=_EXAMINED_MAX).items:
-        if offers.question(view, queries.get(view, each.number)):
-            return f"/approvals/{each.number}"
+    for approval in queries.page(view, waiting=True, twin_id=twin_id, limit=_EXAMINED_MAX).items:
+        if offers.question(view, queries.get(view, approval.number)):
+            return f"/approvals/{approval.number}"
     with suppress_codes(Code.TWIN_NOT_FOUND):
         return elements.address(f"/twins/{view.twin(twin_id).twin_id}")
     return ""
@@ -61,6 +66,27 @@ async def show(visit: Visit) -> None:
             elements.alarm("That is neither an id nor the address on a label.", advice)
         with elements.form(PATH, "entering stack"):
             field = elements.field("The item's id, or the address on its label", "twin")
-            field.set(required=True, maxlength=1_000, autocomplete="off", autocapitalize="none")
+            field.set(
+                required=True,
+                maxlength=_ADDRESS_LENGTH_MAX,
+                autocomplete="off",
+                autocapitalize="none",
+            )
             field.set(autofocus=not text)
             forms.decision("Open")
+
+
+def twin_of_label(address: str) -> TwinId | None:
+    """Returns the id of the twin that a scanned address names; None for any other text.
+
+    A label of any company has the address ``BASE/p/TWIN/CODE``, which ``portal.public.addresses``
+    makes. This opens nothing and cannot check the code. Anybody can print a label for any id, so
+    the result proves nothing and must give no right.
+    """
+    if len(address) > _ADDRESS_LENGTH_MAX:
+        return None
+    try:
+        end = _LABEL_PATH.search(urlsplit(address.strip()).path)
+        return names.twin_id(unquote(end[1])) if end else None
+    except LedgerError, ValueError:
+        return None

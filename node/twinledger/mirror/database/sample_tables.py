@@ -1,4 +1,4 @@
-"""Applies the rows of `corrections` to `sample_rows`, and undoes that.
+"""Stores samples in `sample_rows`, applies the rows of `corrections` to them, and undoes that.
 
 A corrected sample keeps its row: a correction gives it the new value or the type `withdrawn`, and
 adds the old row to `replaced_samples`. The source is the state and not the blocks, because a block
@@ -11,11 +11,11 @@ mirror has a repetition of that sample, with the same time and value, the change
 from bisect import insort
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, groupby, islice
-from operator import attrgetter
+from itertools import chain, count, groupby, islice
+from operator import attrgetter, itemgetter
 from typing import Any, Final
 
-from sqlalchemy import Connection, FromClause, Row, Select, and_, case, delete, select, true
+from sqlalchemy import Connection, FromClause, Row, Select, and_, case, delete, func, select, true
 
 from twinledger.core.twins.series.totals import sample_bytes
 from twinledger.mirror.database import bulk, schema
@@ -26,10 +26,32 @@ from twinledger.mirror.database.values import sample_columns, sample_of, value_o
 
 _TIMES_AT_ONCE: Final = 500
 _REPLACED: Final = schema.replaced_samples.c
-_KEY: Final = [each.name for each in schema.sample_rows.primary_key]
+_KEY: Final = [column.name for column in schema.sample_rows.primary_key]
 _VALUE: Final = ("type", "number", "text", "json")
 _WITHDRAWN: Final = (schema.WITHDRAWN, None, None, None)
 _IS_ORIGINAL: Final = _REPLACED.since_version == _REPLACED.version
+
+_IDS: Final = schema.series_ids.c
+
+
+def store_samples(connection: Connection, samples: Sequence[Values]) -> None:
+    """Adds samples in the order of their blocks, under ids so that no row repeats a name."""
+    if not samples:
+        return
+    runs = [(key, list(run)) for key, run in groupby(samples, itemgetter(0, 1))]
+    stored = bulk.rows_by_key(connection, schema.series_ids, list({key for key, _ in runs}))
+    ids = {row[:2]: row[2] for row in stored}
+    unused = count((connection.scalar(select(func.max(_IDS.series_id))) or 0) + 1)
+    new_ids: list[Values] = []
+    rows: list[Values] = []
+    for key, run in runs:
+        if key not in ids:
+            ids[key] = next(unused)
+            new_ids.append((*key, ids[key], run[0][-1]))
+        leading = (ids[key],)
+        rows += [leading + sample[2:] for sample in run]
+    bulk.insert(connection, schema.series_ids, new_ids)
+    bulk.insert(connection, schema.sample_rows, rows)
 
 
 def same_sample(one: FromClause, other: FromClause) -> Any:
@@ -41,10 +63,10 @@ def with_earlier_values(rows: FromClause, replaced: FromClause, held: Any) -> Se
     """Returns the query for `sample_rows`, each with the replaced value that meets a condition."""
     is_replaced = replaced.c.series_id.is_not(None)
     columns = (
-        case((is_replaced, replaced.c[each.name]), else_=each).label(each.name)
-        if each.name in _VALUE
-        else each
-        for each in rows.c
+        case((is_replaced, replaced.c[column.name]), else_=column).label(column.name)
+        if column.name in _VALUE
+        else column
+        for column in rows.c
     )
     joined = rows.outerjoin(replaced, and_(same_sample(rows, replaced), held))
     return select(*columns).select_from(joined)
@@ -69,7 +91,7 @@ def apply_corrections(connection: Connection, after_height: int) -> None:
 def undo_corrections(connection: Connection, after_height: int) -> None:
     """Gives the samples back the values that they had at a height; -1 stands for as recorded."""
     is_undone = _REPLACED.corrected_height > after_height
-    old = select(*(_REPLACED[each.name] for each in schema.sample_rows.c))
+    old = select(*(_REPLACED[column.name] for column in schema.sample_rows.c))
     first = old.where(is_undone, _IS_ORIGINAL | (_REPLACED.since_height <= after_height))
     for rows in streamed(connection, first):
         bulk.upsert(connection, schema.sample_rows, [*map(tuple, rows)])
@@ -93,7 +115,9 @@ def _corrected(
     rows = chain.from_iterable(streamed(connection, select(due).order_by(*order)))
     for name, of_series in groupby(rows, attrgetter("twin_id", "series")):
         ids = bulk.rows_by_key(connection, schema.series_ids, [name])
-        times = ((time_us, [*each]) for time_us, each in groupby(of_series, attrgetter("time_us")))
+        times = (
+            (time_us, [*changes]) for time_us, changes in groupby(of_series, attrgetter("time_us"))
+        )
         while ids and (changes := dict(islice(times, _TIMES_AT_ONCE))):
             samples, replaced = list[Values](), list[Values]()
             for time_us, group in _samples_at(connection, source, ids[0][2], [*changes]):
@@ -152,4 +176,6 @@ class _SamplesOfTime:
                     value = sample_bytes(0, value_of(change.json))
                     results.append((value, (self.changed[key], (version, change.height))))
             for value, sample in results:  # only now: an operation changes no sample twice
-                insort(self._alike[value], sample, key=lambda each: each[0][: len(_KEY)])
+                insort(
+                    self._alike[value], sample, key=lambda sample_row: sample_row[0][: len(_KEY)]
+                )
