@@ -95,8 +95,11 @@ def _prefix_of(variable: str) -> str:
     """Returns the prefix of the program that a variable is for. The node's is the shortest."""
     from twinledger.system.plugins import CONNECTORS, entry_points  # noqa: PLC0415 - slow to import
 
+    if variable.startswith(MIRROR_PREFIX):
+        return MIRROR_PREFIX
     connectors = [connector_prefix(entry.name) for entry in entry_points(CONNECTORS)]
-    for prefix in (MIRROR_PREFIX, *sorted(connectors, key=len, reverse=True)):
+    for prefix in sorted(connectors, key=len, reverse=True):
+        # A further underscore makes it a table of the node that has a connector's name.
         if variable.startswith(prefix) and not variable.startswith(f"{prefix}_"):
             return prefix
     return NODE_PREFIX

@@ -26,7 +26,6 @@ from twinledger.core.consortium.files.join_file import JoinFile
 from twinledger.core.consortium.files.member_json import member_content, read_member
 from twinledger.core.consortium.files.signed_file import SignatureLine, SignedFile
 from twinledger.core.consortium.files.strict_json import StrictJson
-from twinledger.core.consortium.governance.features import FIRST_VERSION
 from twinledger.core.consortium.identities import IdentityRecord
 from twinledger.core.consortium.members import CONSORTIUM_KEY, Consortium, Member
 from twinledger.core.consortium.nodes import Node
@@ -199,7 +198,7 @@ def build(
     members: Sequence[Member],
     limits: Limits = DEFAULT_LIMITS,
     rules: Rules = DEFAULT_RULES,
-    protocol: int = FIRST_VERSION,
+    protocol: int = 1,
 ) -> bytes:
     """Returns an unsigned genesis file.
 
@@ -234,7 +233,7 @@ def begin_draft(
     time_us: int,
     limits: Limits = DEFAULT_LIMITS,
     rules: Rules = DEFAULT_RULES,
-    protocol: int = FIRST_VERSION,
+    protocol: int = 1,
 ) -> bytes:
     """Returns a genesis file without members.
 
